@@ -1,7 +1,6 @@
 import Wire
 
-/// For each attachment of an NVMe host, the session that has last claimed the right to write. An entry stays until the
-/// host disconnects cleanly.
+/// For each attachment of an NVMe host, the session that has last claimed the right to write.
 package struct ActivePaths: Hashable, Sendable {
     private var clients: [UInt64: UInt64] = [:]
     /// True once all readers of a clone have seen that there are entries, and so no longer cache which blocks it owns.
@@ -14,15 +13,13 @@ package struct ActivePaths: Hashable, Sendable {
     /// The client instance, by the number of the attachment.
     package subscript(attachment: UInt64) -> UInt64? {
         get { clients[attachment] }
-        set {
-            clients[attachment] = newValue
-            if isEmpty { areKnownToReaders = false }
-        }
+        set { clients[attachment] = newValue }
     }
 
     /// Drops the entries of removed attachments.
     package mutating func prune(to attachments: ImageAttachments) {
         clients = clients.filter { attachments[$0.key] != nil }
+        if isEmpty { areKnownToReaders = false }
     }
 
     package init(decoding bytes: Bytes) throws(WireError) {

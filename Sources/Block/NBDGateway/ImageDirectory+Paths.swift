@@ -6,6 +6,9 @@ import RBD
 import Wire
 
 extension ImageDirectory {
+    /// Paths leave this many of the header's watches to commands. Read-only paths leave as many again to writers.
+    private static let reservedWatches = 16
+
     /// Opens an image, or a snapshot of it, for a new NVMe controller. The image must still have this id.
     package func openPath(
         to spec: ImageSpec, id: String, attachment: UInt64, for peer: String
@@ -38,11 +41,14 @@ extension ImageDirectory {
             let id = Self.controllerID(image.watchCookie)
             // Of two sessions with one id, the later sees the watch of the earlier.
             let others = try await image.images.watchers(of: image.info).filter { $0.cookie != image.watchCookie }
+            guard others.count < OperationLimits.watchers - Self.reservedWatches * (key.writer == nil ? 2 : 1) else {
+                throw OpenFailure(.unavailable, "'\(found.spec)' has \(others.count) clients: disconnect some")
+            }
             if !others.contains(where: { Self.controllerID($0.cookie) == id }) {
                 await prepare(export, for: peer, found)
                 return try await image.loop.submit {
                     guard image.isAttached else { throw OpenFailure(.refused, "attachment \(attachment) was removed") }
-                    return ImagePath(export, link, attachment: attachment, controllerID: id)
+                    return ImagePath(export, link, controllerID: id)
                 }.get()
             }
         } catch {

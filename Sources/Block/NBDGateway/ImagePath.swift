@@ -12,13 +12,11 @@ package final class ImagePath: ExportPath, @unchecked Sendable {
     package private(set) var size: UInt64
     private let export: ImageExport
     private let link: PathLink
-    private let attachment: UInt64
     private var isAttached: Bool
-    private var hasShutDown = false
 
     /// Call this on the image's event loop.
-    init(_ export: ImageExport, _ link: PathLink, attachment: UInt64, controllerID: UInt16) {
-        (self.export, self.link, self.attachment, self.controllerID) = (export, link, attachment, controllerID)
+    init(_ export: ImageExport, _ link: PathLink, controllerID: UInt16) {
+        (self.export, self.link, self.controllerID) = (export, link, controllerID)
         (size, isAttached) = (export.size, export.image.isAttached)
         export.image.onStateChange = { [weak self] in self?.update() }
     }
@@ -34,7 +32,8 @@ package final class ImagePath: ExportPath, @unchecked Sendable {
         isAttached = image.isAttached
         // The host connects again, and gets a new session if it is still admitted.
         if image.isBlocklisted { link.controller?.disconnect(because: "its session was blocklisted") }
-        if image.isRemoved { link.controller?.disconnect(because: "its image is gone") }
+        // Reads of a removed snapshot must fail, and not wait for a new connection.
+        if image.isRemoved, image.snapshot == nil { link.controller?.disconnect(because: "its image is gone") }
         if size != image.size {
             size = image.size
             link.controller?.sizeDidChange()
@@ -46,13 +45,7 @@ package final class ImagePath: ExportPath, @unchecked Sendable {
     }
 
     /// Call this once, when all operations have completed.
-    package func close() async {
-        let image = export.image
-        if (try? await image.loop.submit { self.hasShutDown }.get()) == true {
-            try? await image.pathOperations.release(attachment)
-        }
-        await export.close()
-    }
+    package func close() async { await export.close() }
 
     // MARK: The export
 
@@ -85,7 +78,6 @@ package final class ImagePath: ExportPath, @unchecked Sendable {
     package func joined(by client: ExportClient) { export.joined(by: client) }
 
     package func left(by client: ExportClient) {
-        hasShutDown = link.isConnected
         link.close()
         export.left(by: client)
     }

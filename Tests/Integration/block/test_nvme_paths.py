@@ -224,18 +224,29 @@ def test_frozen_reader_of_a_clone_does_not_delay_a_failover(site, within):
     assert reader.read(BLOCK) == 2
 
 
-def test_rollback_needs_a_clean_disconnect(site):
+def test_host_cannot_return_to_an_image_that_was_rolled_back(site):
     host = site.create()
     site.rbd("snap", "create", "disk@s")
-    path = host.write(host.connect("a"), "a", 1)
-    site.images.refused(errno.EBUSY, "127.0.0.1:", "snap", "rollback", "disk@s")
-    path.lose()
-    wait_until_closed(site.rbd, "disk")
-    site.images.refused(errno.EBUSY, "may reconnect", "snap", "rollback", "disk@s")
+    host.write(host.connect("a"), "a", 1).lose()
     host.connect("b").disconnect()
     wait_until_closed(site.rbd, "disk")
+    site.images.refused(errno.EBUSY, "may reconnect", "snap", "rollback", "disk@s")
+    site.rbd("attachment", "rm", "disk", host.attachment)
     site.rbd("snap", "rollback", "disk@s")
-    assert host.connect("a").read(0, BLOCK) == block(0)
+    assert Host(site, 1).connect("a").read(0, BLOCK) == block(0)
+    assert refusal(lambda: Controller(site.workspace, site.addresses["a"], host.subsystem, host.name))[1]
+
+
+def test_readers_leave_watches_to_the_writer_and_to_commands(site):
+    host, reader = site.create(), Host(site, 2, "--read-only")
+
+    def connect_many():
+        for _ in range(200):
+            Controller(site.workspace, site.addresses["b"], reader.subsystem, reader.name, queues=0)
+
+    assert refusal(connect_many) == (Status.CONTROLLER_BUSY, False)
+    host.connect("a").write(0, block(1))
+    site.rbd("snap", "create", "disk@s")
 
 
 def test_writes_that_wait_for_a_limit_are_not_applied_late(site):

@@ -400,13 +400,14 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
 
     public func takeOver() {
         let peers = users.present
-        let (claimant, host, operations) = (makeClaimant(), user.pathHost, pathOperations)
+        let (claimant, host, opened) = (makeClaimant(), user.pathHost, info)
         let (images, id, cookie, loop) = (Images(pool: pool), info.id, cookie, loop)
         Task { [weak self] in
             var former: ImageOwner?
             let end: Takeover.End
             if let host {
-                end = await operations.takeOver(as: claimant, peers: peers, for: host)
+                end = await PathTakeoverShell(images, opened, cookie: cookie).takeOver(
+                    as: claimant, peers: peers, for: host)
             } else {
                 let takeover = Takeover(claimant, cookie: cookie, peers: peers)
                 end = await images.takeOver(id, takeover, former: { former = $0 }) { [weak self] in self != nil }

@@ -200,6 +200,7 @@ public struct ImageHeader: Hashable, Sendable {
         }
         if let entry = entries.first(where: { $0.key == ImageNaming.activePaths }) {
             activePaths = try ActivePaths(decoding: entry.value)
+            activePaths.prune(to: attachments)
         }
         unformatted = entries.first { $0.key == ImageNaming.unformatted }?.value
         hasTrashMark = value(ImageNaming.trashed) != nil

@@ -269,10 +269,9 @@ extension ImageGroups {
         for info in infos {
             // The snapshot may have been removed from this image only.
             _ = try images.find(own, info)
+            try AttachmentRegistry(images).requireNoNVMeHost(of: info)
             try await images.refreshClients(of: info)
             try await images.requireNoWatchers(info.id, info.name)
-            _ = try await SnapshotRollback(of: info.name, in: images, to: own, progress: nil).requireNoReturningHost(
-                info)
         }
         for (index, info) in infos.enumerated() {
             try await images.rollBack(info.name, to: own)

@@ -377,7 +377,7 @@ public struct ImageMover: Sendable {
         let header = ImageNaming.header(old.info.id)
         let prefixes = [
             ImageNaming.metadataPrefix, ImageNaming.displacedPrefix, FormerName.prefix, ImageNaming.devices,
-            ImageNaming.lastDevice, ImageNaming.activePaths, Images.annotationKey(Images.originsAnnotation),
+            ImageNaming.lastDevice, Images.annotationKey(Images.originsAnnotation),
         ]
         for prefix in prefixes {
             entries += try await old.images.entries(

@@ -188,6 +188,16 @@ package struct AttachmentRegistry: Sendable {
         )
     }
 
+    /// Throws EBUSY if a user is about to roll back the image of an NVMe host. A gateway cannot tell whether such a
+    /// host connects for the first time, or returns with its cache.
+    func requireNoNVMeHost(of info: ImageInfo) throws(RBDError) {
+        guard images.actor == .user, let host = info.header.attachments.all.first(where: \.isNVMe) else { return }
+        throw RBDError(
+            errno: Errno.busy,
+            "image '\(images.displayName(info.name))' is attached to an NVMe host, which may reconnect with its cache: "
+                + "remove attachment \(host.number) first, with 'rbd attachment rm'")
+    }
+
     /// Removes an attachment.
     ///
     /// 1. The attachment is marked, so that no client can take the image over with it.

@@ -27,6 +27,7 @@ struct SnapshotRollback: Sendable {
             let info = try await images.info(name)
             guard info.id == seen.id else { throw .contended(images.displayName(name)) }
             let snapshot = try images.find(snapshotName, info)
+            try AttachmentRegistry(images).requireNoNVMeHost(of: info)
             try await beginRollback(to: snapshot, info, lease)
             // The image cannot be opened now.
             try await images.blocklist(try await images.openHandles(of: info), of: info, for: lease)
@@ -48,25 +49,6 @@ struct SnapshotRollback: Sendable {
         }
     }
 
-    /// An NVMe host reconnects with its cache, and a gateway cannot tell that from a first connection. So each host
-    /// that has written must have disconnected cleanly. Returns the guard for those that are still connected.
-    func requireNoReturningHost(_ info: ImageInfo) async throws(RBDError) -> [ObjectOperation] {
-        guard !info.header.activePaths.isEmpty else { return [] }
-        // A path updates the header before it closes the image.
-        let watching = Set(try await images.watchers(of: info).map(\.client))
-        guard let header = try await images.header(of: info.id, name) else { return [] }
-        var released = header.activePaths
-        for attachment in header.attachments.all {
-            released[attachment.number] = nil
-            guard let client = header.activePaths[attachment.number], !watching.contains(client) else { continue }
-            throw RBDError(
-                errno: Errno.busy,
-                "image '\(images.displayName(name))' is in use by '\(ImageSpec.displayName(attachment.holder))', which "
-                    + "may reconnect: disconnect it there, and remove attachment \(attachment.number)")
-        }
-        return [.compareOmap(key: ImageNaming.activePaths, expected: released.encoded)]
-    }
-
     /// Sets the mark, in a request that also checks that only this command watches the image. A client that opens an
     /// image checks that there is no mark, in the request that creates its watch. So an image in use never has the
     /// mark.
@@ -84,6 +66,7 @@ struct SnapshotRollback: Sendable {
             [
                 .assertExists, lease.guardStep, .compareOmap(key: ImageNaming.removing, expected: nil),
                 .compareOmap(key: ImageNaming.rollingBack, expected: before),
+                .compareOmap(key: ImageNaming.attachments, expected: info.header.attachments.stored),
                 .compareOmap(key: ImageNaming.snapshotKey(snapshot.id), expected: snapshot.encoded),
                 .unwatch(cookie: lease.cookie), .assertUnwatched,
                 .setOmap(entries: [
@@ -100,8 +83,7 @@ struct SnapshotRollback: Sendable {
                 lease.watchStep,
             ] + (snapshot.parent.map { [.setOmap(entries: [KeyValue(ImageNaming.parent, $0.encoded)])] } ?? [])
         let mark = try await UnformattedMark(images).step(restoring: snapshot.id, of: info)
-        let hosts = try await requireNoReturningHost(info)
-        try await images.performUnwatched(steps + hosts + [mark], info, but: lease.cookie)
+        try await images.performUnwatched(steps + [mark], info, but: lease.cookie)
     }
 
     private func rollObjectsBack(

@@ -40,7 +40,7 @@ final class PathStory: @unchecked Sendable {
     func images() -> Images { writers.images() }
 
     func addHost() async throws -> MultipathHost {
-        let attachment = try await images().addAttachment(for: Name("host\(world.nextNumber())"), to: "x")
+        let attachment = try await images().addAttachment(for: Name("nqn.host\(world.nextNumber())"), to: "x")
         let host = MultipathHost(attachment: attachment.number, in: self)
         await host.connect()
         return host

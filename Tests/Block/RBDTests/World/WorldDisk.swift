@@ -235,7 +235,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
     func takeOver() {
         let (world, host, images, id) = (world, host, host.images(as: cookie), info.id)
         let takeover = Takeover(claimant, cookie: cookie, peers: [seat])
-        let path = PathOperations(images, info, cookie: cookie)
+        let path = PathTakeoverShell(images, info, cookie: cookie)
         world.time.begin { [self, cookie, claimant] in
             let end =
                 if let pathHost = user.pathHost {

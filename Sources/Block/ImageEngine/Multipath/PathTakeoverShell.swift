@@ -11,8 +11,8 @@ package protocol PathHost: Sendable {
     func confirm() async -> Bool
 }
 
-/// The requests that one path sends to the cluster, apart from its I/O. This is the shell of `PathTakeover`.
-package struct PathOperations: Sendable {
+/// Performs the steps of a `PathTakeover`.
+package struct PathTakeoverShell: Sendable {
     private let images: Images
     private let info: ImageInfo
     private let cookie: UInt64
@@ -61,23 +61,10 @@ package struct PathOperations: Sendable {
             return (error.errno, [])
         }
     }
-
-    /// Records that the host has disconnected cleanly, unless another of its paths is active.
-    package func release(_ attachment: UInt64) async throws(RBDError) {
-        for _ in 0..<ImageLimits.attempts {
-            let outputs = try await perform(OwnershipRecords.readOperations(for: Seat.attachment(attachment))).outputs
-            guard let records = try? OwnershipRecords(decoding: outputs), let active = records.activePaths[attachment],
-                active == cookie || !records.watchers.contains(where: { $0.client == active })
-            else { return }
-            let steps = records.updatePaths { $0[attachment] = nil }
-            guard try await perform(steps).errno == Errno.canceled else { return }
-        }
-    }
 }
 
 /// For a session whose user has a `pathHost`.
 extension ImageSession {
-    package var pathOperations: PathOperations { PathOperations(Images(pool: backing.pool), info, cookie: cookie) }
     /// The cookie of the session's watch. That of a path never changes.
     package var watchCookie: UInt64 { cookie }
     package var isAttached: Bool { image.tracker.path?.isAttached ?? false }
