@@ -91,6 +91,11 @@ def test_host_sees_its_own_disks_at_all_gateways(site, workspace):
     assert site.discovered() == set() and site.nacre.json("nvme", "ls") == []
     site.assert_refused(disk["subsystem"])
 
+    # The host may still try to reconnect, with outdated writes.
+    assert site.admit("disk") != disk["subsystem"]
+    site.assert_refused(disk["subsystem"])
+    assert site.nacre.json("nvme", "setup", HOST)["disks"][0]["device"] == disk["device"]
+
 
 def test_disks_follow_their_image(site):
     site.rbd("snap", "create", "disk@s")
@@ -229,6 +234,14 @@ def test_refusals_change_nothing(site):
     wait_until("the gateway has left", lambda: "nvme://" not in site.nacre("gateway", "ls"))
     assert "--nvme-listen" in add.error("--nvme", HOST, "disk", status=errno.ENXIO)
     assert "attachments" not in site.rbd.json("status", "disk") and site.nacre.json("nvme", "ls") == []
+
+
+def test_paths_leave_watches_for_other_clients(site, workspace):
+    for name, more in ("second", 7), ("third", 6):
+        site.start_gateway(name, *(f"--nvme-listen={workspace.address()}" for _ in range(more)))
+    for number in [*range(8), 0]:
+        site.admit("disk", "--read-only", host=host_nqn(number))
+    assert "128 paths" in site.rbd.error("attachment", "add", "--nvme", host_nqn(8), "disk", status=errno.EDQUOT)
 
 
 def test_wildcard_listeners_on_several_hosts(hosts, workspace):
