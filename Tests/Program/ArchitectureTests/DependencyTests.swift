@@ -102,7 +102,7 @@ import Testing
     }
 
     /// They serve any kind of disk.
-    @Test(arguments: ["NBD", "VirtioBlock", "KernelMapping", "CSIWire"])
+    @Test(arguments: ["NBD", "NVMe", "VirtioBlock", "KernelMapping", "CSIWire"])
     func diskProtocolsDoNotDependOnCluster(name: String) {
         #expect(tree[name] != nil && tree.allDependencies(of: name).allSatisfy { tree[$0]?.area != "Cluster" })
     }
