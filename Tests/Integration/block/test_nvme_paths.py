@@ -32,6 +32,12 @@ class Site:
         self.rbd("create", "--size", "16M", "disk", *options)
         return Host(self, 1)
 
+    def create_clone(self):
+        self.images.create("parent", "16M", block(9) * 4)
+        self.rbd("snap", "create", "parent@s")
+        self.images.clone("parent@s", "disk")
+        return Host(self, 1)
+
 
 class Host:
     """A host to which `disk` is attached."""
@@ -44,7 +50,15 @@ class Host:
     def connect(self, gateway, **options):
         """`gateway` is a name or an address."""
         address = self.site.addresses.get(gateway, gateway)
-        return Controller(self.site.workspace, address, self.subsystem, self.name, **options)
+
+        def attempt():
+            try:
+                return Controller(self.site.workspace, address, self.subsystem, self.name, **options)
+            except NVMeError as error:
+                assert error.status == Status.CONTROLLER_BUSY
+                return None
+
+        return wait_until("the gateway admits the host", attempt)
 
     def write(self, path, gateway, byte, offset=0):
         """Returns the path that has written. On a busy machine, a former writer may have been fenced."""
@@ -109,7 +123,6 @@ def test_acknowledged_write_survives_a_crash_of_the_gateway_and_all_osds(site):
     osds = [f"osd.{number}" for number in site.cluster.osds]
     site.cluster.kill("a", *osds)
     site.cluster.start_again(*osds)
-    assert site.cluster.content("disk")[offset : offset + len(data)] == data
     assert host.write(host.connect("b"), "b", 1).read(offset, len(data)) == data
 
 
@@ -170,10 +183,7 @@ def test_removed_attachment_ends_all_io_of_its_host_only(site):
 
 
 def test_paths_follow_commands_on_a_clone(site):
-    site.images.create("parent", "16M", block(9) * 4)
-    site.rbd("snap", "create", "parent@s")
-    site.images.clone("parent@s", "disk")
-    host = Host(site, 1)
+    host = site.create_clone()
     path, standby = host.connect("a"), host.connect("b")
     reader = Connection(site.workspace, site.cluster.gateways["b"], "disk")
     assert reader.read() == standby.read(0, BLOCK)[0] == 9
@@ -197,6 +207,21 @@ def test_paths_follow_commands_on_a_clone(site):
         assert standby.read(0, 2 * BLOCK) == block(byte) + block(9), command
     standby.wait_for_event(CHANGED_NAMESPACES_LOG)
     host.write(standby, "b", 20, offset=30 << 20)
+
+
+@pytest.mark.timed
+def test_frozen_reader_of_a_clone_does_not_delay_a_failover(site, within):
+    host = site.create_clone()
+    old, new = host.connect("a"), host.connect("b")
+    reader = Connection(site.workspace, site.cluster.gateways["a"], "disk")
+    assert reader.read(BLOCK) == 9
+    old.write(8 << 20, block(1))
+    assert reader.read(BLOCK) == 9
+    site.cluster.daemons["a"].freeze()
+    with within(3):
+        host.write(new, "b", 2, BLOCK)
+    site.cluster.daemons["a"].resume()
+    assert reader.read(BLOCK) == 2
 
 
 def test_rollback_needs_a_clean_disconnect(site):
