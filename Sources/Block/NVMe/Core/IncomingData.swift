@@ -4,17 +4,14 @@ import Wire
 final class IncomingData {
     let slot: Int
     private let total: Int
-    private var writer: ByteWriter
+    private var writer = ByteWriter(capacity: 0)
     /// The part of the data that the current PDU has.
     private var part = 0..<0
     private var digest: UInt32 = 0
     private var missingDigestBytes = 0
     private(set) var isDamaged = false
 
-    init(slot: Int, count: Int) {
-        (self.slot, total) = (slot, count)
-        writer = ByteWriter(capacity: count)
-    }
+    init(slot: Int, count: Int) { (self.slot, total) = (slot, count) }
 
     /// The data that the current PDU still lacks.
     var missingBytes: Int { part.upperBound - writer.count }
@@ -25,6 +22,8 @@ final class IncomingData {
     func beginPDU(offset: Int, count: Int, isLast: Bool, _ digests: PDUFlags) throws(TransportError) {
         guard offset == writer.count, offset + count <= total else { throw .dataOutOfRange }
         guard isLast == (offset + count == total) else { throw .invalidField(offset: 1) }
+        // Allocated as late as possible, the memory is often still in the processor's cache.
+        if offset == 0 { writer = ByteWriter(capacity: total) }
         (part, missingDigestBytes) = (offset..<offset + count, digests.dataDigestBytes)
     }
 
