@@ -4,7 +4,7 @@ import Wire
 /// The subsystems that a server offers, and the hosts that may use them. Each subsystem has one namespace.
 ///
 /// Hosts and subsystems are named by NQNs: 1 to 223 printable characters of ASCII, without spaces. A host gives
-/// up after the failures `notFound`, `refused`, `needsEncryption` and `invalid`, and tries again after the others.
+/// up after the failures `notFound`, `refused` and `invalid`, and tries again after the others.
 package protocol SubsystemDirectory: AnyObject, Sendable {
     /// The valid pre-shared keys of a host, as they are configured there: 32 bytes each. A host that has one must use TLS.
     func keys(of host: String) async throws(OpenFailure) -> [Bytes]

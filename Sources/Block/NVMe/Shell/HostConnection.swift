@@ -25,7 +25,7 @@ struct HostConnection: @unchecked Sendable {
     {
         guard credential.isValid(among: try await directory.keys(of: request.host)) else {
             throw credential == nil
-                ? OpenFailure(.needsEncryption, "\(request.host) has a key: connect with --tls")
+                ? OpenFailure(.refused, "\(request.host) has a key: connect with --tls")
                 : OpenFailure(.unavailable, "the key of \(request.host) has just changed")
         }
         return request.isForDiscovery ? nil : try await directory.open(request.subsystem, for: request.host, peer: peer)

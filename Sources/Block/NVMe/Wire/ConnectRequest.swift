@@ -59,7 +59,8 @@ struct ConnectRefusal: Error {
     init(_ failure: OpenFailure) {
         switch failure.kind {
         case .notFound, .invalid: self = .invalid(.subsystem)
-        case .refused, .needsEncryption: self.init(.invalidHost)
+        case .refused: self.init(.invalidHost)
+        case .needsEncryption: self.init(.needsEncryption)
         case .unavailable, .shutdown: self.init(.controllerBusy)
         }
     }

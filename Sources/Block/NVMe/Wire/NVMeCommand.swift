@@ -106,6 +106,8 @@ enum Status: UInt16, Error {
     case controllerBusy = 0x0181
     /// An invalid parameter of Connect. The host may succeed with a new controller.
     case unknownController = 0x0182
+    /// An invalid host. It keeps its disk, because the server may only have been started with the wrong options.
+    case needsEncryption = 0x0184
     case pathInTransition = 0x0303
 
     init(_ failure: IOFailure) {
