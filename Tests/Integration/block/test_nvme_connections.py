@@ -1,4 +1,4 @@
-"""Hosts come and go at any step, while their connections move between the gateway's event loops."""
+"""Connections to an NVMe gateway: whom they may speak for, and what remains when they are lost."""
 
 import random
 import struct
@@ -6,7 +6,20 @@ from pathlib import Path
 
 import pytest
 from harness.disks import assert_same, random_bytes, wait_until_closed
-from harness.nvme import CONNECT, FABRICS, READ, Controller, Queue, command, host_nqn, range_command, retrying
+from harness.nvme import (
+    CONNECT,
+    DISCOVERY,
+    FABRICS,
+    READ,
+    Controller,
+    NVMeError,
+    Queue,
+    command,
+    host_nqn,
+    range_command,
+    retrying,
+    tls_credentials,
+)
 from harness.processes import wait_until
 from harness.workspace import SEED
 
@@ -57,3 +70,28 @@ def test_lost_hosts_leave_nothing_open(own_cluster):
         controller.disconnect()
         wait_until_closed(cluster.rbd, f"disk{index}")
     wait_until("the gateway has closed all connections", lambda: not sockets_at(address))
+
+
+def test_key_speaks_only_for_its_own_host(own_cluster):
+    cluster, owner, other = own_cluster(), host_nqn(1), host_nqn(2)
+    workspace, address = cluster.workspace, cluster.workspace.address()
+    cluster.create_pool("rbd")
+    cluster.create_image("disk", "8M")
+    # The public address makes it require TLS. Nothing connects there.
+    strict = workspace.address()
+    cluster.start_gateway("strict", "--nvme-listen", strict, "--nvme-public-addr", "192.0.2.1")
+    cluster.start_gateway("nvme", "--nvme-listen", address)
+    setups = {}
+    for host in owner, other:
+        cluster.nacre("nvme", "key", "create", host)
+        setups[host] = cluster.rbd.json("attachment", "add", "--read-only", "--nvme", host, "disk")["nvme"]
+    subsystem = setups[owner]["disks"][0]["subsystem"]
+    controller = Controller(workspace, address, subsystem, owner, key=setups[owner]["key"])
+    for name, *queue in (DISCOVERY,), (subsystem,), (subsystem, 2, controller.id):
+        connection = Queue(workspace, address, tls=tls_credentials(setups[other]["key"], other, name))
+        with pytest.raises(NVMeError, match=r"INVALID_HOST$"):
+            connection.connect(name, owner, *queue)
+    with pytest.raises(NVMeError, match="INVALID_PARAMETERS"):
+        Queue(workspace, address).connect(subsystem, owner, 2, controller.id)
+    with pytest.raises(NVMeError, match="INVALID_HOST, retry"):
+        Queue(workspace, strict).connect(DISCOVERY, host_nqn(3))
