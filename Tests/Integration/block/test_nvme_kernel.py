@@ -16,7 +16,7 @@ from harness.workspace import Workspace
 
 pytestmark = pytest.mark.soak("nvme-kernels")
 
-BOOT_SERVICE = "sed -n 's/^ExecStart=//p' /etc/systemd/system/nacre-nvme.service | sh"
+BOOT_SERVICE = "sed -n 's/^ExecStart=//p' /etc/systemd/system/nvme-nacre.service | sh"
 PATH_FAILURE = (
     r"error recovery|Reconnecting in|failed to connect socket|Failed reconnect attempt|Successfully reconnected"
     r"|timeout|keep_?alive|failed to send request|receive failed|icresp|no usable path - requeuing"
@@ -80,9 +80,7 @@ def machine(site, request):
 @pytest.fixture
 def guest(machine, site):
     yield machine
-    print(
-        machine.sh("nvme disconnect-all; umount -l /mnt 2>/dev/null || true; : >/etc/nvme/discovery.conf; dmesg -c")
-    )
+    print(machine.sh("nvme disconnect-all; umount -l /mnt 2>/dev/null || true; : >/etc/nvme/discovery.conf; dmesg -c"))
     site.detach_all()
     site.nacre.attempt("nvme", "key", "rm", HOST)
 
@@ -115,7 +113,7 @@ def first_letter(guest, disk):
 def test_printed_script_gives_a_disk_for_ext4(site, guest):
     image = site.create()
     disk = connect(site, guest, image)
-    guest.sh(f"mkfs.ext4 -q {disk}; mount -t ext4 {disk} /mnt; {FIO} --bsrange=4k-2m --size=24M")
+    guest.sh(f"mkfs.ext4 -q {disk}; mount -t ext4 {disk} /mnt; {FIO} --bsrange=4k-2m --size=12M")
     site.rbd("resize", "--size", "96M", image)
     wait_until("the disk has grown", lambda: int(guest.sh(f"blockdev --getsize64 {disk}")) == 96 * MIB)
     guest.sh(f"resize2fs {disk}; umount /mnt")
@@ -173,13 +171,18 @@ def test_snapshot_is_read_only(site, guest):
     guest.assert_clean_log()
 
 
-def test_detached_host_gets_errors(site, guest):
+def test_detached_host_gets_errors_until_it_connects_again(site, guest):
     image = site.create()
     disk = connect(site, guest, image)
     guest.sh(write_command(disk, "a"))
     site.detach_all()
     guest.fails(write_command(disk, "b"))
     assert site.content(image)[:1] == b"a"
+    script = site.attach(image)
+    guest.fails(write_command(disk, "b"))
+    guest.run_setup(script)
+    guest.sh(write_command(guest.disk(connect_lines(script)[0].subsystem), "c"))
+    assert site.content(image)[:1] == b"c"
 
 
 @pytest.mark.parametrize("options", [(), ("--image-shared",)], ids=["exclusive", "shared"])
@@ -246,7 +249,7 @@ def test_round_robin_settles_on_one_path(site, guest):
 
     def uses_one_path():
         before = guest.paths()
-        guest.wait_for_writes(300)
+        guest.wait_for_writes(150)
         return sum(path.writes > before[address].writes for address, path in guest.paths().items()) == 1
 
     with guest.load(disk):

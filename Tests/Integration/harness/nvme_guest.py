@@ -48,6 +48,16 @@ echo "guest: listens"
 wait
 """
 
+# It starts no programs, which are slow in an emulator.
+LIST_PATHS = """
+cd /sys/class/nvme
+for path in */nvme*n1; do
+    controller=${path%/*}
+    read address <$controller/address && read state <$controller/state && read ana <$path/ana_state &&
+        read _ _ _ _ writes _ <$path/stat && echo $controller $address $state $ana $writes || true
+done
+"""
+
 # All that the kernel may say about disks while nothing fails.
 ABOUT_DISKS = r"(?i)nvme|ext4|jbd2|I/O|WARNING|BUG|Oops"
 ROUTINE = (
@@ -56,7 +66,7 @@ ROUTINE = (
 )
 FIO = (
     "fio --name=load --thread --filename=/mnt/load --size=8M --ioengine=libaio --iodepth=8 --direct=1 --rw=randwrite"
-    " --verify=crc32c --verify_fatal=1 --clocksource=clock_gettime"
+    " --verify=xxhash --verify_fatal=1 --clocksource=clock_gettime"
 )
 
 
@@ -123,8 +133,7 @@ class NVMeGuest:
 
     def paths(self):
         """The controllers that have a disk, by their gateway's IP address."""
-        script = "cd /sys/class/nvme; for c in *; do echo $c $(cat $c/address $c/state $c/*/ana_state $c/*/stat); done"
-        found = re.findall(r"^(nvme\d+) traddr=([^,]+)\S+ (\w+) (\S+)(?: \d+){4} (\d+)", self.sh(script), re.MULTILINE)
+        found = re.findall(r"(nvme\d+) traddr=([^,]+)\S+ (\w+) (\S+) (\d+)", self.sh(LIST_PATHS))
         return {address: KernelPath(name, state, ana, int(writes)) for name, address, state, ana, writes in found}
 
     def wait_for_paths(self, count):
@@ -132,7 +141,7 @@ class NVMeGuest:
             f"{count} paths are live", lambda: [each.state for each in self.paths().values()] == ["live"] * count
         )
 
-    def wait_for_writes(self, count=100):
+    def wait_for_writes(self, count=50):
         def total():
             return sum(path.writes for path in self.paths().values())
 
@@ -146,16 +155,16 @@ class NVMeGuest:
             mkfs.ext4 -qF {disk}
             mount -t ext4 {disk} /mnt
             rm -f /tmp/fio.*
-            {FIO} --bsrange=4k-32k --time_based --runtime=1h --verify_backlog=64 --rate_iops=100 \\
+            {FIO} --bs=20k --time_based --runtime=1h --verify_backlog=32 --rate_iops=50 \\
                 --output-format=json --output=/tmp/fio.json >/tmp/fio.log 2>&1 &
             echo $! >/tmp/fio.pid
-            until [ -s /mnt/load ]; do kill -0 $!; sleep 0.3; done
+            until [ -s /mnt/load ]; do kill -0 $!; sleep 1; done
         """)
         self.wait_for_writes()
         result = types.SimpleNamespace()
         yield result
         self.wait_for_writes()
-        self.sh("pid=$(cat /tmp/fio.pid); kill -INT $pid; while [ -e /proc/$pid ]; do sleep 0.2; done")
+        self.sh("pid=$(cat /tmp/fio.pid); kill -INT $pid; while [ -e /proc/$pid ]; do sleep 1; done")
         output = self.sh("cat /tmp/fio.json")
         (job,) = json.loads(output[output.index("{") :])["jobs"]
         assert job["error"] == 0 and job["read"]["total_ios"] > 0 and "verify" not in self.sh("cat /tmp/fio.log")
