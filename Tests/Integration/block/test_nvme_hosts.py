@@ -260,7 +260,7 @@ def test_wildcard_listeners_on_several_hosts(hosts, workspace):
     assert {line.address for line in connect_lines(add())} == {"10.77.1.1:4420", *others}
 
     options = {"key": add.json()["nvme"]["key"], "source": "0.0.0.0"}
-    with client.network():
+    with client.entered():
         entries = discover(workspace, "10.77.2.1:4420", HOST, **options)
         assert {entry.address for entry in entries} == {"10.77.2.1:4420", *others}
         assert Controller(workspace, "10.77.1.2:4420", entries[0].subsystem, HOST, **options).size() == 8 << 20

@@ -2,8 +2,6 @@
 
 import contextlib
 import ctypes
-import contextlib
-import ctypes
 import json
 import os
 import sys
@@ -55,17 +53,6 @@ class Host:
                 yield
             finally:
                 assert ctypes.CDLL(None).setns(own.fileno(), 0) == 0
-
-    @contextlib.contextmanager
-    def network(self):
-        """Sockets and processes that this thread creates in the block are in the network of this host."""
-        setns = ctypes.CDLL(None).setns
-        with Path("/proc/thread-self/ns/net").open() as own, Path("/run/netns", self._namespace).open() as other:
-            assert setns(other.fileno(), 0) == 0
-            try:
-                yield
-            finally:
-                assert setns(own.fileno(), 0) == 0
 
     @property
     def nacre(self):
