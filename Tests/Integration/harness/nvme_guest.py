@@ -155,7 +155,7 @@ class NVMeGuest:
             mkfs.ext4 -qF {disk}
             mount -t ext4 {disk} /mnt
             rm -f /tmp/fio.*
-            {FIO} --bs=20k --time_based --runtime=1h --verify_backlog=32 --rate_iops=50 \\
+            {FIO} --bs=20k --time_based --runtime=1h --verify_backlog=32 --thinktime=50ms --thinktime_blocks=8 \\
                 --output-format=json --output=/tmp/fio.json >/tmp/fio.log 2>&1 &
             echo $! >/tmp/fio.pid
             until [ -s /mnt/load ]; do kill -0 $!; sleep 1; done
