@@ -295,6 +295,7 @@ def test_tls_with_a_replaced_key(site, guest):
     assert "is not allowed" in guest.sh("dmesg -c")
     # The other host could connect without TLS, but not with this host's key.
     other = connect_lines(site.rbd("attachment", "add", "--nvme", host_nqn(2), site.create()))[0]
-    target = f"transport=tcp,traddr={other.address.split(':')[0]},nqn={other.subsystem},hostnqn={other.host}"
+    address, port = other.address.split(":")
+    target = f"transport=tcp,traddr={address},trsvcid={port},nqn={other.subsystem},hostnqn={other.host}"
     guest.fails(f"echo {target},hostid={other.host[-36:]},tls,tls_key={int(key, 16)} >/dev/nvme-fabrics")
     assert "is not allowed" in guest.sh("dmesg -c")
