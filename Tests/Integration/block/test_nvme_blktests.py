@@ -40,7 +40,9 @@ def guest():
             (root / "control").chmod(0o755)
 
         # blktests cannot parse the version of Debian 13's kernel.
-        yield NVMeGuest(workspace, "6.1", has_tools=True, fill=fill)
+        guest = NVMeGuest(workspace, "6.1", has_tools=True, fill=fill)
+        guest.sh("insmod /initramfs/lib/modules/xfs.ko")
+        yield guest
         cluster.stop()
 
 
