@@ -22,12 +22,12 @@ struct HostSetup: ReadableReport {
     var gateways: [String]
     var disks: [Disk]
     /// The commands that load the driver and the key.
-    var prepare = ["modprobe nvme-tcp"]
-    var connect: [String]
+    var prepareCommands = ["modprobe nvme-tcp"]
+    var connectCommands: [String]
     /// The commands that make the host connect at each boot, and add missing paths later.
-    var persist: [String]
-    /// The commands that fail unless all is connected. Those of `connect` also fail for paths that exist already.
-    var check: [String]
+    var persistCommands: [String]
+    /// The commands that fail unless all is connected. Those that connect also fail for paths that exist already.
+    var checkCommands: [String]
 
     private static let connected = "cat /sys/class/nvme/*/subsysnqn 2>/dev/null"
     private static let discovery = "nqn.2014-08.org.nvmexpress.discovery"
@@ -44,26 +44,26 @@ struct HostSetup: ReadableReport {
         let targets = gateways.map { "--transport=tcp --traddr=\($0.host) --trsvcid=\($0.port)" }
         // By default, Linux tries to reconnect every ten seconds, and gives up after ten minutes.
         let options = "--ctrl-loss-tmo=-1 --reconnect-delay=2" + (key == nil ? "" : " --tls")
-        connect = disks.flatMap { disk in
+        connectCommands = disks.flatMap { disk in
             targets.map { "nvme connect \($0) --nqn=\(disk.subsystem) --hostnqn=\(host) \(options)" }
         }
-        persist = Self.persistence(of: targets.map { "\($0) \(options)" }, host: host, cluster: cluster)
-        check = disks.map {
+        persistCommands = Self.persistence(of: targets.map { "\($0) \(options)" }, host: host, cluster: cluster)
+        checkCommands = disks.map {
             "[ $(\(Self.connected) | grep -cxF \($0.subsystem)) -ge \(targets.count) ] || "
                 + Self.failure("\($0.subsystem) lacks paths: see dmesg and the logs of the gateways")
         }
         if let key = self.key {
-            prepare += [
+            prepareCommands += [
                 "command -v keyctl >/dev/null && systemctl enable --now tlshd || "
                     + Self.failure("TLS needs the packages ktls-utils and keyutils"),
                 installation(of: key),
             ]
             // Existing connections do not show that a new key works.
-            check.append(
+            checkCommands.append(
                 targets.map { "nvme discover \($0) --hostnqn=\(host) --tls >/dev/null || " }.joined()
                     + Self.failure("no gateway accepts the key: see journalctl -u tlshd"))
         }
-        prepare += disks.map(Self.disconnectionOfEarlierAttachments)
+        prepareCommands += disks.map(Self.disconnectionOfEarlierAttachments)
     }
 
     private static func failure(_ message: String) -> String { "{ echo '\(message)' >&2; exit 1; }" }
@@ -127,8 +127,9 @@ struct HostSetup: ReadableReport {
         }
         let title = "# Run this as root on the host." + (key == nil ? "" : " It contains the host's secret key.")
         let parts = [
-            names, [title, "(", "set -e"], prepare, ["set +e"], connect, ["set -e", "# To connect at each boot:"],
-            persist, check, [")"],
+            names, [title, "(", "set -e"], prepareCommands, ["set +e"], connectCommands,
+            ["set -e", "# To connect at each boot:"],
+            persistCommands, checkCommands, [")"],
         ]
         return parts.joined().map { $0 + "\n" }.joined()
     }
