@@ -4,7 +4,7 @@ import ArgumentParser
 package enum ImageCommandTree {
     /// `nacre rbd`.
     package static let rbd: any ParsableCommand.Type = RBDCommand.self
-    package static let nvmeSetup: any ParsableCommand.Type = NVMeSetupCommand.self
+    package static let nvme: [any ParsableCommand.Type] = [NVMeSetupCommand.self, NVMePruneCommand.self]
     /// `nacre slow`.
     package static let slow: any ParsableCommand.Type = SlowCommand.self
 

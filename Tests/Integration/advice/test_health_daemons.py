@@ -112,3 +112,21 @@ def test_copies_on_one_machine(hosts):
     advice.run("osd crush move", n=advice.find(r"osd\.(\d+) of host shelf"), name=first.name)
     first.wait_until_healthy()
     check_image(nacre)
+
+
+def test_nvme_hosts_without_gateway(own_cluster, workspace):
+    cluster = own_cluster()
+    cluster.start_gateway("nvme", "--nvme-listen", workspace.address())
+    cluster.create_pool("rbd")
+    cluster.create_image("disk")
+    cluster.rbd("snap", "create", "disk@s")
+    cluster.rbd("attachment", "add", "--nvme", "nqn.2020-01.org.example:a", "disk@s")
+    assert "NVME_NO_GATEWAY" not in cluster.health_checks()
+    cluster.stop("nvme")
+    advice = Advice(cluster.nacre, "NVME_NO_GATEWAY")
+    host = advice.find(r"(nqn\S+) has")
+    advice.run("nvme prune", host=host)
+    assert "NVME_NO_GATEWAY" in cluster.health_checks()
+    cluster.rbd("snap", "rm", "disk@s")
+    advice.run("nvme prune", host=host)
+    assert "NVME_NO_GATEWAY" not in cluster.health_checks()

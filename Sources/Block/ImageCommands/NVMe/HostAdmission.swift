@@ -68,13 +68,26 @@ struct HostAdmission: Sendable {
         try await monitors.send(NVMeRequest.forget, ["host": host], input: disks.json())
     }
 
-    /// What the host has to do to use all its disks.
-    func setup() async throws -> HostSetup {
+    /// Removes all records of attachments that have ended, and returns their number.
+    func prune() async throws -> Int {
+        let ended = try await existingRecord().disks.concurrentMap {
+            try await AttachedDisk.find($0, of: host, in: cluster) == nil ? $0 : nil
+        }.compactMap(\.self)
+        try await forget(ended)
+        return ended.count
+    }
+
+    private func existingRecord() async throws -> NVMeHost {
         let known = try await record()
         guard known != NVMeHost(nqn: host) else {
             throw CommandError(errno: ENOENT, "\(host) has no disk and no key: see `nacre nvme ls`")
         }
-        let access = try await access(of: known)
+        return known
+    }
+
+    /// What the host has to do to use all its disks.
+    func setup() async throws -> HostSetup {
+        let known = try await existingRecord(), access = try await access(of: known)
         let disks = try await known.disks.concurrentMap { try await AttachedDisk.find($0, of: host, in: cluster) }
         return HostSetup(
             host: host, cluster: clusterID, key: access.key, gateways: access.gateways, disks: disks.compactMap(\.self))
@@ -94,13 +107,8 @@ struct HostAdmission: Sendable {
     }
 
     private func makeRoom(among disks: [NVMeDisk]) async throws {
-        let ended = await disks.concurrentMap { disk -> NVMeDisk? in
-            do { return try await AttachedDisk.find(disk, of: host, in: cluster) == nil ? disk : nil } catch {
-                return nil
-            }
-        }.compactMap(\.self)
-        try await forget(ended)
-        guard disks.count - ended.count < NVMeHost.maxDisks else {
+        let pruned = (try? await prune()) ?? 0
+        guard disks.count - pruned < NVMeHost.maxDisks else {
             throw CommandError(errno: EDQUOT, "\(host) has \(disks.count) disks, which is the limit: remove some")
         }
     }

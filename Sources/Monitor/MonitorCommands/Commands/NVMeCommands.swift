@@ -88,12 +88,6 @@ enum NVMeCommands {
 }
 
 extension MonitorRecords {
-    fileprivate static func nvmeHostKey(_ name: String) -> Bytes { Bytes("nvme-host/\(name)") }
-
-    fileprivate var nvmeHosts: [NVMeHost] {
-        withPrefix(Self.nvmeHostKey("")).compactMap { try? NVMeHost(json: $0.value) }
-    }
-
     /// Whether an entity may read the keys of all NVMe hosts. The gateway of `nacre up` may, since it can also fetch the
     /// administrator's key.
     package func mayServeNVMe(_ name: String) -> Bool {

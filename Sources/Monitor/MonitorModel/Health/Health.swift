@@ -53,6 +53,7 @@ extension ClusterView {
         checkMachines(add)
         checkPGs(add)
         checkGateways(add)
+        NVMeHealth.check(records, add)
         checkDaemons(add)
         checkLinks(add)
         checkCrashes(add)

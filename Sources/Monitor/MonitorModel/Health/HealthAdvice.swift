@@ -84,6 +84,8 @@ package enum HealthAdvice {
             "POOL_NO_REDUNDANCY":
                 "one failed disk loses data: with three OSDs, run `nacre osd pool set POOL size 3`, or mute this check",
             "GATEWAY_DOWN": "start them; `nacre gateway rm NAME` forgets one that is gone for good",
+            "NVME_NO_GATEWAY":
+                "start a gateway with --nvme-listen; `nacre nvme prune HOST` forgets disks that are gone",
             "GATEWAY_REFUSED": "give them their new keys: `nacre auth get ENTITY -o KEYRING`",
             "HOST_TURN_SILENT":
                 "start its daemons; if its maintenance is over, `nacre turn end HOST` lets other hosts continue",

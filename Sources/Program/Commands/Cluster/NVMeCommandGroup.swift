@@ -4,7 +4,7 @@ import ImageCommands
 enum NVMeCommandGroup: CommandPrefix {
     static let (words, help, isShown) = ("nvme", "Manage the hosts that use images through NVMe over TCP.", true)
     static var commandGroups: [any ParsableCommand.Type] {
-        [ImageCommandTree.nvmeSetup, MonitorCommandGroup<Keys>.self]
+        ImageCommandTree.nvme + [MonitorCommandGroup<Keys>.self]
     }
 
     enum Keys: CommandPrefix {
