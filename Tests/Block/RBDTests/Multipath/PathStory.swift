@@ -48,7 +48,12 @@ final class PathStory: @unchecked Sendable {
 
     func detach(_ host: MultipathHost) async throws {
         host.isBeingDetached = true
-        try await images().removeAttachment(host.attachment, of: "x")
+        do throws(RBDError) { try await images().removeAttachment(host.attachment, of: "x") } catch {
+            // A migration has removed the header under the command, which must then be repeated.
+            guard hasMigrated, error.errno == Errno.noEntry else { throw error }
+            await world.time.pause(5000)
+            try await images().removeAttachment(host.attachment, of: "x")
+        }
         detached.insert(host.attachment)
     }
 
