@@ -8,7 +8,7 @@ import Wire
 /// The shell commands with which a Linux host connects to its disks. They can be run more than once.
 struct HostSetup: ReadableReport {
     struct Disk: Codable {
-        var image: String
+        var image: Name
         var attachment: UInt64
         var readOnly: Bool
         var subsystem: String
@@ -37,7 +37,7 @@ struct HostSetup: ReadableReport {
         (self.host, self.key, self.gateways) = (host, key.map(Self.interchangeFormat), gateways.map(\.description))
         disks = attached.map {
             Disk(
-                image: "\($0.spec)", attachment: $0.attachment.number, readOnly: $0.attachment.isReadOnly,
+                image: Name("\($0.spec)"), attachment: $0.attachment.number, readOnly: $0.attachment.isReadOnly,
                 subsystem: $0.record.subsystem, uuid: $0.record.uuid,
                 device: "/dev/disk/by-id/nvme-uuid.\($0.record.uuid)")
         }.sorted { $0.image < $1.image }
@@ -123,7 +123,7 @@ struct HostSetup: ReadableReport {
 
     var text: String {
         let names = disks.map {
-            "# \(Text.clean($0.image)) (attachment \($0.attachment)\($0.readOnly ? ", read-only" : "")): \($0.device)"
+            "# \(Text.clean($0.image.text)) (attachment \($0.attachment)\($0.readOnly ? ", read-only" : "")): \($0.device)"
         }
         let title = "# Run this as root on the host." + (key == nil ? "" : " It contains the host's secret key.")
         let parts = [
