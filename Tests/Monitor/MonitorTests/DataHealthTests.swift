@@ -47,6 +47,14 @@ import Wire
                 == "Degraded data redundancy: 5/1920 objects degraded (0.260 %), 1 pgs degraded")
     }
 
+    @Test func degradedCopiesNeverExceedTheirTotal() throws {
+        let world = try World()
+        let osd = try world.threeUp()[0]
+        world.receive(.statistics(makeStatistics(osd, world) { $0.counts.degraded = 10_000 }), from: osd.session)
+        let data = try status(world).pgmap.data
+        #expect(data.degradedObjects == 10_000 && data.degradedTotal >= 10_000 && data.degradedRatio <= 1)
+    }
+
     @Test func recentRecoveryRateGivesTimeLeft() throws {
         let world = try World()
         let osds = try world.threeUp()

@@ -37,7 +37,7 @@ enum PoolTraffic {
             for counts in view.states(of: pool).compactMap(\.statistics?.counts) {
                 degraded &+= counts.degraded
                 misplaced &+= counts.misplaced
-                copies &+= counts.copies
+                copies &+= counts.recoveryTotal
             }
             let (reads, writes) = view.rates(of: pool.id)
             found.append([

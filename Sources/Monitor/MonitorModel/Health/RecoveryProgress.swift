@@ -2,6 +2,12 @@ import ClusterState
 import Protocol
 import Wire
 
+extension PGStatistics.Counts {
+    /// The number of which the degraded copies are a share. `copies` alone leaves out removed objects, and those that the
+    /// primary lacks.
+    package var recoveryTotal: UInt64 { max(copies, degraded) }
+}
+
 /// The numbers of objects and copies in all PGs, and the speed of recovery.
 package struct DataCounts {
     package var counts = PGStatistics.Counts()
@@ -26,7 +32,7 @@ package struct DataCounts {
             counts.objects &+= reported.counts.objects
             counts.bytes &+= reported.counts.bytes
             counts.replicatedBytes &+= reported.counts.replicatedBytes
-            counts.copies &+= reported.counts.copies
+            counts.copies &+= reported.counts.recoveryTotal
             counts.degraded &+= reported.counts.degraded
             counts.misplaced &+= reported.counts.misplaced
             counts.unfound &+= reported.counts.unfound
