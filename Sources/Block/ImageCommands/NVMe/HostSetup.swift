@@ -8,7 +8,7 @@ import Wire
 /// The shell commands with which a Linux host connects to its disks. They can be run more than once.
 struct HostSetup: ReadableReport {
     struct Disk: Codable {
-        var image: String
+        var image: Name
         var attachment: UInt64
         var readOnly: Bool
         var subsystem: String
@@ -22,12 +22,12 @@ struct HostSetup: ReadableReport {
     var gateways: [String]
     var disks: [Disk]
     /// The commands that load the driver and the key.
-    var prepare = ["modprobe nvme-tcp"]
-    var connect: [String]
+    var prepareCommands = ["modprobe nvme-tcp"]
+    var connectCommands: [String]
     /// The commands that make the host connect at each boot, and add missing paths later.
-    var persist: [String]
-    /// The commands that fail unless all is connected. Those of `connect` also fail for paths that exist already.
-    var check: [String]
+    var persistCommands: [String]
+    /// The commands that fail unless all is connected. Those that connect also fail for paths that exist already.
+    var checkCommands: [String]
 
     private static let connected = "cat /sys/class/nvme/*/subsysnqn 2>/dev/null"
     private static let discovery = "nqn.2014-08.org.nvmexpress.discovery"
@@ -37,33 +37,33 @@ struct HostSetup: ReadableReport {
         (self.host, self.key, self.gateways) = (host, key.map(Self.interchangeFormat), gateways.map(\.description))
         disks = attached.map {
             Disk(
-                image: "\($0.spec)", attachment: $0.attachment.number, readOnly: $0.attachment.isReadOnly,
+                image: Name("\($0.spec)"), attachment: $0.attachment.number, readOnly: $0.attachment.isReadOnly,
                 subsystem: $0.record.subsystem, uuid: $0.record.uuid,
                 device: "/dev/disk/by-id/nvme-uuid.\($0.record.uuid)")
         }.sorted { $0.image < $1.image }
         let targets = gateways.map { "--transport=tcp --traddr=\($0.host) --trsvcid=\($0.port)" }
         // By default, Linux tries to reconnect every ten seconds, and gives up after ten minutes.
         let options = "--ctrl-loss-tmo=-1 --reconnect-delay=2" + (key == nil ? "" : " --tls")
-        connect = disks.flatMap { disk in
+        connectCommands = disks.flatMap { disk in
             targets.map { "nvme connect \($0) --nqn=\(disk.subsystem) --hostnqn=\(host) \(options)" }
         }
-        persist = Self.persistence(of: targets.map { "\($0) \(options)" }, host: host, cluster: cluster)
-        check = disks.map {
+        persistCommands = Self.persistence(of: targets.map { "\($0) \(options)" }, host: host, cluster: cluster)
+        checkCommands = disks.map {
             "[ $(\(Self.connected) | grep -cxF \($0.subsystem)) -ge \(targets.count) ] || "
                 + Self.failure("\($0.subsystem) lacks paths: see dmesg and the logs of the gateways")
         }
         if let key = self.key {
-            prepare += [
+            prepareCommands += [
                 "command -v keyctl >/dev/null && systemctl enable --now tlshd || "
                     + Self.failure("TLS needs the packages ktls-utils and keyutils"),
                 installation(of: key),
             ]
             // Existing connections do not show that a new key works.
-            check.append(
+            checkCommands.append(
                 targets.map { "nvme discover \($0) --hostnqn=\(host) --tls >/dev/null || " }.joined()
                     + Self.failure("no gateway accepts the key: see journalctl -u tlshd"))
         }
-        prepare += disks.map(Self.disconnectionOfEarlierAttachments)
+        prepareCommands += disks.map(Self.disconnectionOfEarlierAttachments)
     }
 
     private static func failure(_ message: String) -> String { "{ echo '\(message)' >&2; exit 1; }" }
@@ -123,12 +123,13 @@ struct HostSetup: ReadableReport {
 
     var text: String {
         let names = disks.map {
-            "# \(Text.clean($0.image)) (attachment \($0.attachment)\($0.readOnly ? ", read-only" : "")): \($0.device)"
+            "# \(Text.clean($0.image.text)) (attachment \($0.attachment)\($0.readOnly ? ", read-only" : "")): \($0.device)"
         }
         let title = "# Run this as root on the host." + (key == nil ? "" : " It contains the host's secret key.")
         let parts = [
-            names, [title, "(", "set -e"], prepare, ["set +e"], connect, ["set -e", "# To connect at each boot:"],
-            persist, check, [")"],
+            names, [title, "(", "set -e"], prepareCommands, ["set +e"], connectCommands,
+            ["set -e", "# To connect at each boot:"],
+            persistCommands, checkCommands, [")"],
         ]
         return parts.joined().map { $0 + "\n" }.joined()
     }
