@@ -11,7 +11,6 @@ from typing import NamedTuple
 from .commands import Command
 from .guest import GUEST_TIMEOUT, GuestSystem, run_in_shell
 from .nvme import host_nqn
-from .packages import need_packages
 from .processes import wait_until
 from .workspace import TOP
 
@@ -96,7 +95,6 @@ class NVMeGuest:
             path = subprocess.check_output([TOP / "Tests/System/lib/prepare-nvme-tools"], text=True).splitlines()[-1]
             disk = ("-drive", f"file={path},format=raw,if=virtio,snapshot=on")
         else:
-            need_packages("nvme-cli")
             for program in "/usr/sbin/nvme", "fio":
                 system.add_program(program)
         if fill:
