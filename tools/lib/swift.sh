@@ -5,7 +5,8 @@
 # shellcheck source=tools/lib/long.sh
 source "$(dirname "${BASH_SOURCE[0]}")/long.sh"
 
-build_packages=(libisal-dev liburing-dev librocksdb-dev libgoogle-perftools-dev libnghttp2-14 libssl-dev pkg-config)
+build_packages=(libisal-dev liburing-dev librocksdb-dev libgoogle-perftools-dev libnghttp2-14 libssl-dev
+  liblz4-dev libzstd-dev pkg-config)
 build_flags=(-c release)
 
 # With these, a clean debug build is faster, and a build after a small edit is slower.

@@ -86,6 +86,8 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     case deadHostDetection = "the quick detection of dead hosts"
     case stretchMode = "stretch mode"
     case parentCache = "the cache of parents"
+    /// The map has the settings of pools, and stores have format 7.
+    case compression = "compression"
 
     /// The level that introduces the feature.
     package var level: FormatLevel { FormatLevel(rawValue: levelNumber) }
@@ -109,7 +111,7 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
             .attachments, .numberedConnections, .reopenedSessions, .groupsInTrash, .crashReports, .networkProbes,
             .s3GatewayRecords, .poolBackups, .expiringCopies, .s3Registry, .morePolicyConditions, .staleSessions,
             .restoredSubvolumes, .subvolumeGroupQuotas, .subvolumeKeys, .slowOSDs, .deadHostDetection,
-            .stretchMode, .parentCache:
+            .stretchMode, .parentCache, .compression:
             11
         }
     }

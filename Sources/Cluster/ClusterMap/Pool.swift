@@ -52,6 +52,7 @@ public struct Pool: Hashable, Sendable {
     public var quota: PoolQuota?
     /// The code of an erasure-coded pool. `size` is then k + m.
     package var erasure: ErasureScheme?
+    package var compression = PoolCompression()
 
     public init(
         id: PoolID, name: Name, size: UInt8, minSize: UInt8, groupCount: UInt32, rule: Int32, created: Epoch,
@@ -127,10 +128,11 @@ public struct Pool: Hashable, Sendable {
 
     /// Version 2 appends the kind, the object hash and whether the pool's number is hashed; version 3 the snapshots;
     /// version 4 merges of PGs, where version 5 omits the previous number of PGs; version 6 how many snapshot
-    /// numbers were skipped; version 7 the quota; version 8 the erasure code, before an optional quota. Without these, a pool is encoded as before, because increments
-    /// contain the checksums of whole maps. Readers that do not know quotas ignore them.
+    /// numbers were skipped; version 7 the quota; version 8 the erasure code, before an optional quota; version 9
+    /// makes that code optional, and appends the compression. Without these, a pool is encoded as before, because
+    /// increments contain the checksums of whole maps. Readers that do not know quotas ignore them.
     public init(from reader: inout ByteReader) throws(WireError) {
-        self = try reader.versioned("pool", supported: 8) { r, version throws(WireError) in
+        self = try reader.versioned("pool", supported: 9) { r, version throws(WireError) in
             var pool = Pool(
                 id: PoolID(try r.readI64()), name: try r.readName(atMost: MapLimits.name), size: try r.readU8(),
                 minSize: try r.readU8(), groupCount: try r.readU32(), rule: 0, created: .none)
@@ -151,32 +153,35 @@ public struct Pool: Hashable, Sendable {
             }
             guard (1...MapLimits.pgsPerPool).contains(pool.groupCount),
                 (1...pool.groupCount).contains(pool.placementGroupCount),
-                (1...(version >= 8 ? ErasureScheme.maxPositions : Int(MapLimits.poolSize))).contains(Int(pool.size)),
-                (1...pool.size).contains(pool.minSize)
+                pool.minSize >= 1, pool.minSize <= pool.size
             else { throw WireError("pool \(pool.id): size, min_size or pg_num out of range") }
             if version >= 4 { try pool.readLowering(&r, version) }
             if version >= 6 {
                 let skipped = try r.readU64()
                 pool.snapshots?.skipped = skipped
             }
-            if version >= 8 {
+            if version >= 9 ? try r.readBool() : version == 8 {
                 pool.erasure = try ErasureScheme(from: &r)
                 guard pool.kind == .erasure, pool.erasure?.positions == Int(pool.size) else {
                     throw WireError("pool \(pool.id): its kind or size does not match its erasure code")
                 }
+            }
+            guard pool.size <= (pool.erasure == nil ? Int(MapLimits.poolSize) : ErasureScheme.maxPositions) else {
+                throw WireError("pool \(pool.id): size out of range")
             }
             if version >= 8 ? try r.readBool() : version == 7 {
                 var quota = PoolQuota()
                 (quota.bytes, quota.objects, quota.isReached) = (try r.readU64(), try r.readU64(), try r.readBool())
                 pool.quota = quota
             }
+            if version >= 9 { pool.compression = try PoolCompression(from: &r) }
             return pool
         }
     }
 
     public func encode(into writer: inout ByteWriter) {
         let skipped = snapshots?.skipped ?? 0
-        let known: UInt8 = erasure != nil ? 8 : skipped > 0 ? 6 : 5
+        let known: UInt8 = !compression.isDefault ? 9 : erasure != nil ? 8 : skipped > 0 ? 6 : 5
         writer.versioned(quota == nil ? known : max(known, 7), compatible: known) { w in
             w.writeI64(id.rawValue)
             w.writeName(name)
@@ -193,15 +198,15 @@ public struct Pool: Hashable, Sendable {
             w.writeOptional(snapshots) { $1.encode(into: &$0) }
             encodeLowering(into: &w)
             if known >= 6 || quota != nil { w.writeU64(skipped) }
-            if let erasure {
-                erasure.encode(into: &w)
-                w.writeBool(quota != nil)
-            }
+            if known >= 9 { w.writeBool(erasure != nil) }
+            erasure?.encode(into: &w)
+            if known >= 8 { w.writeBool(quota != nil) }
             if let quota {
                 w.writeU64(quota.bytes)
                 w.writeU64(quota.objects)
                 w.writeBool(quota.isReached)
             }
+            if known >= 9 { compression.encode(into: &w) }
         }
     }
 }

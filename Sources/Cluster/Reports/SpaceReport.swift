@@ -36,7 +36,7 @@ package struct SpaceReport: Report {
             package var storedReplicated: UInt64?
             package var objects: UInt64
             package var kbUsed: UInt64
-            /// Bytes of all copies.
+            /// Bytes of all copies, after compression.
             package var bytesUsed: UInt64
             /// The used share of the pool's capacity.
             package var percentUsed: Double
@@ -52,6 +52,10 @@ package struct SpaceReport: Report {
             package var rdBytes: UInt64?
             package var wr: UInt64?
             package var wrBytes: UInt64?
+            /// For all copies: the plain size of the compressed data, its space, and the data that is still to do.
+            package var compressUnderBytes: UInt64?
+            package var compressBytesUsed: UInt64?
+            package var compressPendingBytes: UInt64?
 
             package init(
                 stored: UInt64, storedRaw: UInt64?, objects: UInt64, kbUsed: UInt64, bytesUsed: UInt64,

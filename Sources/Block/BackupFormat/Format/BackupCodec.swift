@@ -1,4 +1,4 @@
-import CZstd
+import Compression
 import Glibc
 import SecureTransport
 import Wire
@@ -33,13 +33,12 @@ struct BackupCodec: Sendable {
     /// A fingerprint of the key. Zeros without a key.
     let keyCheck: Bytes
 
+    private static let algorithm = CompressionAlgorithm.zstd
     /// The fastest level that still uses entropy coding.
-    private static let level: Int32 = 1
+    private static let level = 1
 
     init(key: BackupKey?) throws {
-        guard nacre_zstd_load() == 1 else {
-            throw BackupError(errno: ELIBACC, "libzstd is not installed: install the package libzstd1")
-        }
+        if let advice = Self.algorithm.missingLibrary { throw BackupError(errno: ELIBACC, advice) }
         (self.key, digestKey) = (key, key?.deriveSubkey("digest"))
         keyCheck = key?.deriveSubkey("check")[0..<8] ?? Bytes(repeating: 0, count: 8)
     }
@@ -63,16 +62,14 @@ struct BackupCodec: Sendable {
     }
 
     /// The maximum stored size of `count` bytes of content.
-    static func maxPackedSize(_ count: Int) -> Int { nacre_zstd_bound(count) + AESGCM.nonceSize + AESGCM.tagSize }
+    static func maxPackedSize(_ count: Int) -> Int { algorithm.bound(count) + AESGCM.nonceSize + AESGCM.tagSize }
 
     func pack(_ content: Bytes, label: String) -> Bytes {
-        var count = 0
-        let compressed = Bytes(count: nacre_zstd_bound(content.count)) { output in
-            count = content.withUnsafeBytes {
-                nacre_zstd_compress(output.baseAddress, output.count, $0.baseAddress, $0.count, Self.level)
-            }
+        var count: Int?
+        let compressed = Bytes(count: Self.algorithm.bound(content.count)) { output in
+            count = content.withUnsafeBytes { Self.algorithm.compress($0, into: output, level: Self.level) }
         }
-        precondition(count >= 0, "libzstd does not compress \(content.count) bytes")
+        guard let count else { preconditionFailure("libzstd does not compress \(content.count) bytes") }
         guard let key else { return compressed[0..<count] }
         let nonce = Bytes.unguessable(AESGCM.nonceSize)
         let sealed = AESGCM.seal(
@@ -96,13 +93,10 @@ struct BackupCodec: Sendable {
             frame = opened
         }
         return frame.withUnsafeBytes { frame -> Bytes? in
-            let size = nacre_zstd_content_size(frame.baseAddress, frame.count)
-            guard (0...limit).contains(size) else { return nil }
-            var count = 0
-            let content = Bytes(count: size) {
-                count = nacre_zstd_decompress($0.baseAddress, size, frame.baseAddress, frame.count)
-            }
-            return count == size ? content : nil
+            guard let size = Self.algorithm.contentSize(of: frame), size <= limit else { return nil }
+            var isIntact = true
+            let content = Bytes(count: size) { isIntact = Self.algorithm.decompress(frame, into: $0) }
+            return isIntact ? content : nil
         }
     }
 }

@@ -1,3 +1,4 @@
+import Storage
 import Wire
 
 /// A pool's statistics, as `rados df` shows them.
@@ -11,6 +12,7 @@ public struct CephPoolStatistics: Sendable {
     /// Client requests, and the KiB that they transferred.
     public var reads: (count: UInt64, kilobytes: UInt64)
     public var writes: (count: UInt64, kilobytes: UInt64)
+    public var compression = CompressionUsage()
 
     public init(
         _ name: Name, stored: UInt64, used: UInt64, objects: UInt64, copies: UInt64,
@@ -44,7 +46,8 @@ public struct CephPoolStatistics: Sendable {
             // Log lengths, and the `up` and `acting` counts.
             w.writeZeros(8 + 8 + 4 + 4)
             w.versioned(1) { w in
-                for value in [0, 0, 0, used, stored, 0, 0, 0, 0, 0] { w.writeU64(value) }
+                let (compressed, plain) = (compression.storedBytes, compression.plainBytes)
+                for value in [0, 0, 0, used, stored, compressed, compressed, plain, 0, 0] { w.writeU64(value) }
             }
             w.writeU32(1)
         }

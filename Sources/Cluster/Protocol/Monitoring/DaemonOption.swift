@@ -182,6 +182,11 @@ extension DaemonOption {
     public static let complaintTime = DaemonOption(
         .osds, "osd_op_complaint_time", .seconds(1...86400), standard: "30",
         "A write that takes longer is reported as a slow request.")
+    /// When data counts as cold.
+    package static let compressionDelay = DaemonOption(
+        .osds, "osd_compression_delay", .seconds(1...86400), standard: "60",
+        "How long data must be unchanged before it is compressed."
+    ).requiring(.compression)
     /// How much memory an OSD takes.
     package static let memoryTarget = {
         var option = DaemonOption(
@@ -354,6 +359,6 @@ extension DaemonOption {
             allowsPoolDeletion, allowsSingleCopies, poolSize, poolGroups, diskWarning,
             gatewayGrace, metrics, localReads, cephClients, scrubBeginHour, scrubEndHour, scrubBeginDay, scrubEndDay,
             autoRepair, autoscaleMode, targetPGsPerOSD, rebalanceInterval, encryptDisks, clusterName,
-            anonymousAccess, lifecycleDay, parentCacheSize,
+            anonymousAccess, lifecycleDay, parentCacheSize, compressionDelay,
         ] + rates).sorted { $0.name < $1.name }
 }

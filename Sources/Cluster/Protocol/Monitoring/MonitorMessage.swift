@@ -224,6 +224,8 @@ public struct OSDStatistics: Sendable {
     package var latencies: LatencyReport?
     /// The members that lack objects in any PG whose primary this OSD is.
     package var recoveringMembers: [OSDID] = []
+    /// An entry for each pool that the OSD compresses, or of which it has compressed data.
+    public var compression: [PoolID: CompressionUsage] = [:]
 
     /// The traffic of clients in a pool.
     public struct PoolTraffic: Hashable, Sendable {
@@ -258,7 +260,7 @@ public struct OSDStatistics: Sendable {
     }
 
     public init(from reader: inout ByteReader) throws(WireError) {
-        self = try reader.versioned("OSD statistics", supported: 22) { r, version throws(WireError) in
+        self = try reader.versioned("OSD statistics", supported: 23) { r, version throws(WireError) in
             var statistics = OSDStatistics(
                 id: OSDID(try r.readI32()), incarnation: try r.readU64(), epoch: Epoch(try r.readU32()),
                 capacity: try r.readU64(), used: try r.readU64(),
@@ -343,6 +345,12 @@ public struct OSDStatistics: Sendable {
                     OSDID(try r.readI32())
                 }
             }
+            if version >= 23 {
+                let entries = try r.readArray(atMost: MonitorLimits.pools) { r throws(WireError) in
+                    (PoolID(try r.readI64()), try CompressionUsage(from: &r))
+                }
+                statistics.compression = Dictionary(entries) { $1 }
+            }
             return statistics
         }
     }
@@ -350,7 +358,9 @@ public struct OSDStatistics: Sendable {
     public func encode(into writer: inout ByteWriter) {
         let hasErasureCounts = groups.contains { $0.counts.replicatedBytes > 0 || $0.counts.codedBytes != nil }
         let newest: UInt8 =
-            latencies != nil || !recoveringMembers.isEmpty ? 22 : !linkFaults.isEmpty ? 21 : hasErasureCounts ? 20 : 18
+            if !compression.isEmpty { 23 } else if latencies != nil || !recoveringMembers.isEmpty { 22 } else {
+                !linkFaults.isEmpty ? 21 : hasErasureCounts ? 20 : 18
+            }
         writer.versioned(!takesKey ? 6 : !changesKey ? 8 : newest, compatible: 3) { w in
             w.writeI32(id.rawValue)
             w.writeU64(incarnation)
@@ -393,6 +403,12 @@ public struct OSDStatistics: Sendable {
             guard newest >= 22 else { return }
             w.writeOptional(latencies) { $1.encode(into: &$0) }
             w.writeArray(recoveringMembers) { $0.writeI32($1.rawValue) }
+            guard newest >= 23 else { return }
+            // Deleted pools may still have data, so there can be more entries than pools.
+            w.writeArray(Array(compression.sorted { $0.key < $1.key }.suffix(MonitorLimits.pools))) { w, entry in
+                w.writeI64(entry.key.rawValue)
+                entry.value.encode(into: &w)
+            }
         }
     }
 }

@@ -1,0 +1,38 @@
+import Wire
+
+/// What compression has saved in one pool of one store, and what it still has to do. Shards count for their pool.
+public struct CompressionUsage: Hashable, Sendable {
+    /// The plain size of the compressed data. What snapshots share is counted once.
+    public var plainBytes: UInt64
+    /// The blocks that this data takes.
+    public var storedBytes: UInt64
+    /// The data that has to be tried or rewritten, even if it is not cold yet. An estimate, which is 0 only at rest.
+    public var pendingBytes: UInt64
+    /// True while the store lists the pool's existing objects. `pendingBytes` lacks those that it has not reached.
+    public var isListing = false
+
+    public init(plainBytes: UInt64 = 0, storedBytes: UInt64 = 0, pendingBytes: UInt64 = 0) {
+        (self.plainBytes, self.storedBytes, self.pendingBytes) = (plainBytes, storedBytes, pendingBytes)
+    }
+
+    public var savedBytes: UInt64 { plainBytes - min(storedBytes, plainBytes) }
+
+    /// The sums wrap, because the numbers may come from a peer.
+    public mutating func add(_ other: CompressionUsage) {
+        plainBytes &+= other.plainBytes
+        storedBytes &+= other.storedBytes
+        pendingBytes &+= other.pendingBytes
+        isListing = isListing || other.isListing
+    }
+
+    package init(from reader: inout ByteReader) throws(WireError) {
+        self.init(
+            plainBytes: try reader.readU64(), storedBytes: try reader.readU64(), pendingBytes: try reader.readU64())
+        isListing = try reader.readBool()
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        for value in [plainBytes, storedBytes, pendingBytes] { writer.writeU64(value) }
+        writer.writeBool(isListing)
+    }
+}
