@@ -9,4 +9,6 @@ public enum StoreNeed: Sendable {
     case write(ObjectID, offset: UInt64, length: UInt64)
     /// Everything that these operations read when they are applied, except omaps.
     case operations([Transaction.Operation])
+    /// Like `operations`, for data that recovery writes. If its pool is compressed, it is compressed beforehand.
+    case recovery([Transaction.Operation])
 }

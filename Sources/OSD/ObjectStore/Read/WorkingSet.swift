@@ -221,7 +221,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
             guard let object = try checkOrPrefetch(id, offset: offset, length: length, load) else { return false }
             let change = RangeChange(offset: offset, length: length, isWrite: true, isCloned: false)
             return prefetchEdgeUnits(of: change, in: object, load)
-        case .operations(let operations):
+        case .operations(let operations), .recovery(let operations):
             return try checkOrPrefetch(operations, load)
         }
     }
