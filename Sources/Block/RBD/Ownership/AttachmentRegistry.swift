@@ -204,8 +204,10 @@ package struct AttachmentRegistry: Sendable {
     /// 2. Its sessions confirm that their writes have ended, or are blocklisted.
     /// 3. The attachment is removed, which makes room for another writer.
     func removeAttachment(_ number: UInt64, of name: Name) async throws(RBDError) {
+        var seen: (images: Images, id: String)?
         for _ in 0..<ImageLimits.attempts {
-            let (active, info) = try await images.leading(to: name)
+            let (active, info) = try await find(name, lastSeen: seen)
+            seen = (active, info.id)
             var attachments = info.header.attachments
             guard number > 0, number <= attachments.lastNumber else {
                 throw RBDError(
@@ -219,7 +221,13 @@ package struct AttachmentRegistry: Sendable {
                 continue
             }
             if !attachment.isReadOnly {
-                try await AttachmentRegistry(active).stopRevokedWriters(under: number, to: info)
+                do { try await AttachmentRegistry(active).stopRevokedWriters(under: number, to: info) } catch {
+                    // A migration may have replaced the header.
+                    guard error.errno == Errno.noEntry, try await active.header(of: info.id, info.name) == nil else {
+                        throw error
+                    }
+                    continue
+                }
             }
             attachments.remove(number)
             let owner = try await active.header(of: info.id, info.name)?.owner
@@ -236,6 +244,19 @@ package struct AttachmentRegistry: Sendable {
             }
         }
         throw .contended(images.displayName(name))
+    }
+
+    /// While a migration commits, the name leads to no image for a moment, but the id does.
+    private func find(_ name: Name, lastSeen seen: (images: Images, id: String)?) async throws(RBDError)
+        -> (images: Images, info: ImageInfo)
+    {
+        do { return try await images.leading(to: name) } catch {
+            guard error.errno == Errno.noEntry, let (there, id) = seen else { throw error }
+            let moved = try await there.newLocation(afterMigrationOf: id)
+            let place = moved ?? ImagePlace(pool: there.pool.id, namespace: there.pool.namespace, id: id)
+            guard let found = try await there.image(at: place) else { throw error }
+            return found
+        }
     }
 
     /// Stops the writes of sessions that the header no longer allows to write. These are the sessions with

@@ -49,9 +49,11 @@ final class PathStory: @unchecked Sendable {
     func detach(_ host: MultipathHost) async throws {
         host.isBeingDetached = true
         do throws(RBDError) { try await images().removeAttachment(host.attachment, of: "x") } catch {
-            // A migration has removed the header under the command, which must then be repeated.
+            // A command that begins while a migration commits may find no image. It must have changed nothing.
             guard hasMigrated, error.errno == Errno.noEntry else { throw error }
             await world.time.pause(5000)
+            let attachment = try await images().leading(to: "x").info.header.attachments[host.attachment]
+            guard attachment?.isBeingRemoved == false else { throw error }
             try await images().removeAttachment(host.attachment, of: "x")
         }
         detached.insert(host.attachment)
