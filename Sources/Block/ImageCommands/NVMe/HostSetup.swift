@@ -100,7 +100,8 @@ struct HostSetup: ReadableReport {
             WantedBy=multi-user.target
             END
             """,
-            "systemctl enable --now nvme-nacre",
+            // Between two runs of the service, systemd 252 would wait for the next one.
+            "systemctl enable --now --no-block nvme-nacre",
         ]
     }
 
