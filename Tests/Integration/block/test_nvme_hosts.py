@@ -163,6 +163,19 @@ def test_snapshot_is_read_beside_any_writer(site):
     assert site.read(site.admit("disk@s")) == NEW
 
 
+def test_reads_of_a_removed_snapshot_fail(site):
+    """If the controller were closed, Linux 6.1 would hold the reads, and reconnect for ever."""
+    site.rbd("snap", "create", "disk@s")
+    reader = site.connect(site.admit("disk@s"))
+    assert reader.read(0, 4096) == OLD
+    site.rbd("snap", "rm", "disk@s")
+    wait_until("the host reads no more", lambda: is_cut_off(reader))
+    with pytest.raises(NVMeError) as refusal:
+        reader.read(0, 4096)
+    assert refusal.value.is_final
+    reader.disconnect()
+
+
 def test_key_is_required_and_replaced(site, workspace):
     def key():
         return site.nacre.json("nvme", "setup", HOST)["key"]
