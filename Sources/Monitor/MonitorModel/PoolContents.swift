@@ -9,7 +9,7 @@ package struct PoolContents {
     package var bytes: UInt64 = 0
     /// In an erasure-coded pool, the bytes that are not encoded.
     package var replicatedBytes: UInt64 = 0
-    /// The space that all copies and shards take.
+    /// The space that all copies and shards take without compression.
     package var rawBytes: UInt64 = 0
     /// False while some PGs have not reported.
     package var isWhole = true

@@ -35,9 +35,11 @@ extension ClusterView {
         for pool in map.poolsInOrder {
             let states = states(of: pool), placements = other.placements(of: other.pools[pool.id] ?? pool)
             let pieces = Dictionary(grouping: placements.indices) { Pool.stableModulo(UInt32($0), pool.groupCount) }
+            let savings = PoolSavings(of: pool, self)
             for (parent, seeds) in pieces {
                 let state = states[Int(parent)], before = state.pg.placement
-                let (copy, shard) = movedBytes(of: state.statistics?.counts ?? PGStatistics.Counts(), in: pool)
+                let plain = movedBytes(of: state.statistics?.counts ?? PGStatistics.Counts(), in: pool)
+                let (copy, shard) = (savings.spaceNeeded(toCopy: plain.copy), savings.spaceNeeded(toCopy: plain.shard))
                 for after in seeds.map({ placements[$0] }) {
                     // An OSD that has a copy now needs no more space for it.
                     for osd in after.copies?.up ?? after.up where !(before.copies?.up ?? before.up).contains(osd) {
@@ -55,7 +57,7 @@ extension ClusterView {
             .first { $0.1 > FullRatio.near }
     }
 
-    /// The space that a new copy of a PG takes, and that of the shards at one position.
+    /// The plain size of a new copy of a PG, and that of the shards at one position.
     private func movedBytes(of counts: PGStatistics.Counts, in pool: Pool) -> (copy: UInt64, shard: UInt64) {
         let unshared = map.supports(.deltaTransfers) ? 0 : counts.sharedBytes
         guard let erasure = pool.erasure else { return (counts.bytes &+ unshared, 0) }

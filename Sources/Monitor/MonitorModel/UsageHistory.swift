@@ -66,7 +66,9 @@ package struct UsageHistory {
         }
         rates = []
         // Counted by pool, so that an OSD that is down does not look like freed space.
-        let used = view.map.poolsInOrder.reduce(UInt64(0)) { $0 &+ view.contents(of: $1).rawBytes }
+        let used = view.map.poolsInOrder.reduce(UInt64(0)) {
+            $0 &+ PoolSavings(of: $1, view).spaceUsed(by: view.contents(of: $1).rawBytes)
+        }
         guard let sample = Sample([now, used] + averages) else { return false }
         // Samples in the future come from a wrong clock.
         recent.removeAll { $0.time >= now || $0.time + Self.day < now }

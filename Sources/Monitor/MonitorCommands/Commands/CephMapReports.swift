@@ -292,6 +292,9 @@ extension ClusterView {
         for (name, value) in records.options(of: pool.id) {
             if case .hint = PoolOptions.kind(name) { fields[name] = value }
         }
+        for option in CompressionOption.allCases where !pool.compression.isDefault {
+            fields[option.rawValue] = option.json(in: pool.compression)
+        }
         return fields
     }
 }

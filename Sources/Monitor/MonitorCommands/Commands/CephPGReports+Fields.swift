@@ -1,6 +1,7 @@
 import ClusterMap
 import ClusterState
 import Protocol
+import Storage
 import Wire
 
 /// The JSON of `pg dump` for PGs, pools and OSDs, with all the fields that Ceph has.
@@ -81,7 +82,7 @@ extension CephPGReports {
                 "poolid": pool.id.rawValue, "num_pg": pool.groupCount,
                 "stat_sum": statSumFields(data.counts).with(trafficFields(view.traffic(of: pool.id))).with(errors)
                     .with(CephFields.contentsOfOne),
-                "store_stats": CephFields.poolSpace.with(rawSpaceFields(data.counts, in: pool)), "log_size": 0,
+                "store_stats": rawSpaceFields(data.counts, in: pool, view), "log_size": 0,
                 "ondisk_log_size": 0, "up": states.reduce(0) { $0 + $1.pg.placement.up.count },
                 "acting": states.reduce(0) { $0 + $1.pg.placement.acting.count }, "num_store_stats": 0,
             ]
@@ -89,9 +90,19 @@ extension CephPGReports {
     }
 
     /// The space that all copies take.
-    private static func rawSpaceFields(_ counts: PGStatistics.Counts, in pool: Pool) -> JSONFields {
-        let bytes = pool.rawBytes(of: counts)
-        return ["allocated": bytes, "data_stored": bytes]
+    private static func rawSpaceFields(_ counts: PGStatistics.Counts, in pool: Pool, _ view: ClusterView) -> JSONFields
+    {
+        let bytes = pool.rawBytes(of: counts), savings = PoolSavings(of: pool, view)
+        let own: JSONFields = ["allocated": savings.spaceUsed(by: bytes), "data_stored": bytes]
+        return setting(savings.total, in: CephFields.poolSpace.with(own))
+    }
+
+    private static func setting(_ usage: CompressionUsage, in space: JSONFields) -> JSONFields {
+        var fields = space
+        fields["data_compressed"] = usage.storedBytes
+        fields["data_compressed_allocated"] = usage.storedBytes
+        fields["data_compressed_original"] = usage.plainBytes
+        return fields
     }
 
     // MARK: OSDs
@@ -109,20 +120,21 @@ extension CephPGReports {
                     "apply_latency_ns": late * 1_000_000,
                 ] as JSONFields,
             ]
-            var fields = own.with(spaceFields(reported.capacity, reported.used)).with(CephFields.statistics)
+            let space = spaceFields(reported.capacity, reported.used, reported.compression.values.sum)
+            var fields = own.with(space).with(CephFields.statistics)
             fields["num_shards_repaired"] = view.records.repairs(of: id).total
             return fields
         }
     }
 
-    private static func spaceFields(_ size: UInt64, _ reported: UInt64) -> JSONFields {
+    private static func spaceFields(_ size: UInt64, _ reported: UInt64, _ compression: CompressionUsage) -> JSONFields {
         let used = min(reported, size)
         let store: JSONFields = [
-            "total": size, "available": size - used, "allocated": used, "data_stored": used,
+            "total": size, "available": size - used, "allocated": used, "data_stored": used &+ compression.savedBytes,
         ]
         return [
             "kb": size >> 10, "kb_used": used >> 10, "kb_used_data": used >> 10, "kb_avail": (size - used) >> 10,
-            "statfs": store.with(CephFields.space),
+            "statfs": setting(compression, in: store.with(CephFields.space)),
         ]
     }
 
@@ -146,6 +158,7 @@ extension CephPGReports {
             "ondisk_log_size": 0, "up": states.reduce(0) { $0 + $1.pg.placement.up.count }, "acting": acting,
             "num_store_stats": 0,
         ]
+        let compression = reports.flatMap(\.compression.values).sum
         let ofOSDs: JSONFields = [
             "up_from": 0, "num_pgs": acting, "num_osds": reports.count, "num_per_pool_osds": reports.count,
             "num_per_pool_omap_osds": reports.count,
@@ -157,7 +170,8 @@ extension CephPGReports {
             ("pg_stats_sum", ofGroups),
             (
                 "osd_stats_sum",
-                ofOSDs.with(Self.spaceFields(space.bytesTotal, space.bytesUsed)).with(CephFields.statistics)
+                ofOSDs.with(Self.spaceFields(space.bytesTotal, space.bytesUsed, compression)).with(
+                    CephFields.statistics)
             ),
         ]
     }

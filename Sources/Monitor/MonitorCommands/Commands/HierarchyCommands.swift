@@ -2,6 +2,7 @@ import ArgumentParser
 import CRUSH
 import ClusterMap
 import ClusterState
+import Storage
 import Wire
 
 /// `osd tree` and `osd df`: the hierarchy with the state and the contents of the OSDs.
@@ -241,6 +242,7 @@ private struct UsageTable {
     private let pgCounts: [OSDID: Int]
     private let idealPGCounts: [OSDID: Double]
     private let reports: [OSDID: OSDTracker.Report]
+    private let compression: [OSDID: CompressionUsage]
     private(set) var summary: OSDUsage.Summary
 
     /// Limits the table to the OSDs in `only`; nil for all.
@@ -253,6 +255,7 @@ private struct UsageTable {
         self.pgCounts = pgCounts
         self.idealPGCounts = ideals
         reports = view.watch.reports.filter { only?.contains($0.key) != false }
+        compression = PoolSavings.byOSD(in: view).filter { only?.contains($0.key) != false }
         let reported = reports.values.map(\.statistics)
         let total = reported.reduce(0) { $0 &+ $1.capacity >> 10 }
         let used = reported.reduce(0) { $0 &+ min($1.used, $1.capacity) >> 10 }
@@ -269,6 +272,7 @@ private struct UsageTable {
             lowestPgs: Self.rounded(min(0, surplus.min() ?? 0)), highestPgs: Self.rounded(max(0, surplus.max() ?? 0)))
         if average == 0 { (summary.minVar, summary.maxVar) = (0, 0) }
         summary.totalKbUsedData = used
+        summary.compression = compression.values.sum
     }
 
     static func rounded(_ value: Double) -> Double { (value * 100).rounded() / 100 }
@@ -290,6 +294,7 @@ private struct UsageTable {
             node.reweight = CRUSHCommands.decimalFromFixedPoint(record?.reweight ?? 0)
             node.kb = (reported?.capacity ?? 0) >> 10
             node.kbUsed = min(reported?.used ?? 0, reported?.capacity ?? 0) >> 10
+            node.compression = compression[osd] ?? CompressionUsage()
             node.pgs = pgCounts[osd, default: 0]
             node.idealPgs = Self.rounded(idealPGCounts[osd, default: 0])
             node.status = record?.isUp == true ? "up" : "down"
@@ -303,6 +308,7 @@ private struct UsageTable {
                 node.reweight += child.reweight * child.crushWeight
             }
             node.idealPgs = Self.rounded(node.idealPgs)
+            node.compression = (entry.children ?? []).compactMap { sums[$0]?.compression }.sum
             node.reweight = entry.weight == .zero ? 0 : Self.rounded(node.reweight / max(node.crushWeight, 1e-5))
         }
         node.kbAvail = node.kb - node.kbUsed

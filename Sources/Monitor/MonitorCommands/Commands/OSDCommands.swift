@@ -355,5 +355,8 @@ extension PoolReport {
             created: pool.created.rawValue, application: pool.application, quotaMaxBytes: pool.quota?.bytes ?? 0,
             quotaMaxObjects: pool.quota?.objects ?? 0, erasureCodeProfile: pool.erasure?.profile.text,
             stripeWidth: pool.erasure?.stripeWidth)
+        guard !pool.compression.isDefault else { return }
+        (compressionMode, compressionAlgorithm) = ("\(pool.compression.mode)", "\(pool.compression.policy.algorithm)")
+        compressionRequiredRatio = CompressionOption.requiredRatio(in: pool.compression)
     }
 }

@@ -28,21 +28,22 @@ enum ObjectSpace {
             for reported in view.states(of: pool).compactMap(\.statistics) { sum.add(reported.counts) }
             total &+= sum.objects
             guard only == nil || only == pool.id else { continue }
-            let (used, traffic) = (view.contents(of: pool).rawBytes, view.traffic(of: pool.id))
+            let savings = PoolSavings(of: pool, view), compression = savings.total
+            let (used, traffic) = (savings.spaceUsed(by: view.contents(of: pool).rawBytes), view.traffic(of: pool.id))
             fields.append([
                 "name": pool.name, "id": pool.id.rawValue, "size_bytes": used, "size_kb": (used &+ 1023) >> 10,
                 "num_objects": sum.objects, "num_object_clones": 0, "num_object_copies": sum.copies,
                 "num_objects_missing_on_primary": 0, "num_objects_unfound": sum.unfound,
                 "num_objects_degraded": sum.degraded, "read_ops": traffic.reads, "read_bytes": traffic.readBytes,
-                "write_ops": traffic.writes, "write_bytes": traffic.writtenBytes, "compress_bytes_used": 0,
-                "compress_under_bytes": 0,
+                "write_ops": traffic.writes, "write_bytes": traffic.writtenBytes,
+                "compress_bytes_used": compression.storedBytes,
+                "compress_under_bytes": compression.plainBytes,
             ])
             let numbers = [sum.objects, 0, sum.copies, 0, sum.unfound, sum.degraded, traffic.reads].map { "\($0)" }
             rows.append(
                 [pool.name.text, TextFormat.bytes(used)] + numbers + [
                     TextFormat.bytes(traffic.readBytes), "\(traffic.writes)", TextFormat.bytes(traffic.writtenBytes),
-                    "0 B",
-                    "0 B",
+                    TextFormat.bytes(compression.storedBytes), TextFormat.bytes(compression.plainBytes),
                 ])
         }
         let counts = view.pgCounts

@@ -25,10 +25,12 @@ extension ClusterView {
     fileprivate var details: Overview.Details {
         let pools = zip(map.poolsInOrder, SpaceCommands.report(self).pools).map { pool, space in
             let (stored, quota) = (space.stats.stored, space.stats.quotaBytes)
+            let compression = pool.compression.isOn || space.stats.hasCompression ? space.stats.compression : nil
             return Overview.Pool(
                 name: pool.name, application: pool.application, size: pool.size, pgNum: pool.groupCount, stored: stored,
                 available: min(space.stats.maxAvail, quota == 0 ? .max : quota - min(quota, stored)),
-                dataShards: pool.erasure?.dataShards)
+                dataShards: pool.erasure?.dataShards, savedBytes: compression?.savedBytes,
+                pendingBytes: compression?.pendingBytes)
         }
         return Overview.Details(
             name: records.value(.clusterName), pools: pools, history: usage.recent, growthPerDay: usage.growthPerDay,

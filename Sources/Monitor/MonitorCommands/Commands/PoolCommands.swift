@@ -132,8 +132,10 @@ enum PoolCommands {
         static let entry = CommandEntry("osd pool set", "Set a variable of a pool.", .change(set))
         @Argument(help: "Its name; or only noautoscale, for `osd set noautoscale`.") var name: String
         @Argument(
-            help:
-                "size (which sets min_size, too), min_size, pg_num, pgp_num, pg_autoscale_mode, crush_rule or application."
+            help: """
+                size (which sets min_size, too), min_size, pg_num, pgp_num, pg_autoscale_mode, crush_rule, application, \
+                compression_mode, compression_algorithm or compression_required_ratio.
+                """
         )
         var variable: String?
         @Argument(help: "The new value.") var value: String?
@@ -339,7 +341,8 @@ enum PoolCommands {
         @Argument(
             help: """
                 size, min_size, pg_num, pgp_num, crush_rule, application, nodelete, nosizechange, nopgchange, \
-                erasure_code_profile, allow_ec_overwrites or all.
+                erasure_code_profile, allow_ec_overwrites, compression_mode, compression_algorithm, \
+                compression_required_ratio or all.
                 """
         )
         var variable: String?
@@ -366,10 +369,10 @@ enum PoolCommands {
     // MARK: Checks
 
     static func unknownVariable(_ name: String) -> CommandFailure {
-        let protections = ["nodelete", "nosizechange", "nopgchange"]
+        let others = ["nodelete", "nosizechange", "nopgchange"] + CompressionOption.allCases.map(\.rawValue)
         return CommandFailure(
             EINVAL,
-            "a pool has no '\(Text.short(name))': it has \((variables + protections).joined(separator: ", "))")
+            "a pool has no '\(Text.short(name))': it has \((variables + others).joined(separator: ", "))")
     }
 
     /// Validates a new pool name, which must be usable in an image spec.

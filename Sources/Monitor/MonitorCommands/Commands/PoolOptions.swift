@@ -3,7 +3,7 @@ import ClusterMap
 import Glibc
 import Wire
 
-/// The variables of pools that are not in the map: protections, which monitors enforce, and variables that only Ceph
+/// The further variables of pools: protections, which monitors enforce, compression, and variables that only Ceph
 /// has. Scripts can set and read all of them.
 enum PoolOptions {
     /// What happens when a variable is set.
@@ -12,6 +12,7 @@ enum PoolOptions {
         case protection
         /// An input of automatic `pg_num`.
         case scaling
+        case compression(CompressionOption)
         /// Stored without any effect. The text is the reason.
         case hint(String)
         /// Always has this value. Another value is refused with this reason.
@@ -21,6 +22,7 @@ enum PoolOptions {
         case ineffective(String, String)
     }
 
+    private static let blobs = "data is compressed in units of 64 KiB"
     private static let scrubbing = "scrubs are stopped for all pools at once, with `osd set"
 
     /// All variables, in the order of `osd pool get POOL all`.
@@ -33,7 +35,9 @@ enum PoolOptions {
         ("use_gmt_hitset", .fixed("true", "there are no cache tiers")),
         ("fast_read", .fixed("0", "a copy is read whole")),
         ("pg_autoscale_mode", .scaling), ("bulk", .scaling),
-        ("compression_mode", .fixed("none", "data is stored as it is")),
+        ("compression_mode", .compression(.mode)), ("compression_algorithm", .compression(.algorithm)),
+        ("compression_required_ratio", .compression(.ratio)),
+        ("compression_min_blob_size", .fixed("0", blobs)), ("compression_max_blob_size", .fixed("0", blobs)),
         ("target_size_ratio", .scaling), ("target_size_bytes", .scaling),
         ("pg_num_min", .scaling), ("pg_num_max", .scaling),
         ("pg_autoscale_bias", .scaling),
@@ -41,7 +45,7 @@ enum PoolOptions {
         ("recovery_op_priority", .hint("recovery yields to clients automatically")),
     ]
 
-    /// How many variables `osd pool get POOL all` shows.
+    /// How many variables `osd pool get POOL all` always shows. Those of compression follow.
     private static let shownCount = 11
 
     static func kind(_ name: String) -> Kind? { all.first { $0.name == name }?.kind }
@@ -68,6 +72,7 @@ enum PoolOptions {
             try draft.setOption(name, of: pool.id, to: value == "true" ? value : nil)
             return CommandResult(done)
         case .scaling: return CommandResult(done + (try PoolScaling.set(name, to: given, of: pool, &draft, view)))
+        case .compression(let option): return CommandResult(done + (try option.set(to: given, of: pool, &draft)))
         case .hint(let reason):
             guard given.utf8.count <= MapLimits.name else {
                 throw CommandFailure(EINVAL, "\(name) has \(given.utf8.count) bytes, the limit is \(MapLimits.name)")
@@ -92,6 +97,7 @@ enum PoolOptions {
         case .scaling where name == Autoscaler.modeOption:
             Autoscaler.mode(of: pool.id, records, view.map.flags).rawValue
         case .scaling where name == "bulk": records.option(name, of: pool.id) ?? "false"
+        case .compression(let option): option.text(in: pool.compression)
         case .protection: records.option(name, of: pool.id) ?? "false"
         case .fixed(let value, _), .ineffective(let value, _): value
         case .scaling, .hint, nil: records.option(name, of: pool.id)
@@ -132,7 +138,8 @@ enum PoolOptions {
         } else if ErasurePools.variables.contains(variable) {
             throw ErasurePools.notApplicableError(variable, to: pool, EACCES)
         }
-        for (index, option) in all.enumerated() where index < shownCount || option.name == variable {
+        let shown = shownCount + (pool.compression.isDefault ? 0 : CompressionOption.allCases.count)
+        for (index, option) in all.enumerated() where index < shown || option.name == variable {
             let value = value(option.name, of: pool, view)
             guard let value else {
                 throw CommandFailure(ENOENT, "option '\(option.name)' is not set on pool '\(pool.name)'")
@@ -140,6 +147,7 @@ enum PoolOptions {
             var json: any JSONPart = value
             if value == "true" || value == "false" { json = value == "true" }
             if let number = Int(value) { json = number }
+            if case .compression(let option) = option.kind { json = option.json(in: pool.compression) }
             values.append((option.name, json, value))
         }
         if variable != "all" { values.removeAll { $0.name != variable } }

@@ -9,7 +9,8 @@ enum SpaceCommands {
         static let entry = CommandEntry(
             "df", "Show how full the cluster and its pools are.", root: "stats",
             script: CephFormat(.programsOfCeph, freeForScripts), .read(showUsage))
-        @Argument(help: "`detail` for the quotas, and the data that is not encoded yet.") var detail: Detail?
+        @Argument(help: "`detail` for the quotas, compression, and the data that is not encoded yet.") var detail:
+            Detail?
         func text(_ report: SpaceReport) -> String { report.text(withQuotas: detail != nil) }
     }
 
@@ -25,7 +26,7 @@ enum SpaceCommands {
             var fields = JSONFields(pool), stats = JSONFields(pool.stats)
             (stats["stored_data"], stats["stored_omap"]) = (pool.stats.stored, 0)
             (stats["data_bytes_used"], stats["omap_bytes_used"]) = (pool.stats.bytesUsed, 0)
-            (stats["dirty"], stats["compress_bytes_used"], stats["compress_under_bytes"]) = (0, 0, 0)
+            stats["dirty"] = 0
             fields["stats"] = stats
             return fields
         }
@@ -49,19 +50,21 @@ enum SpaceCommands {
         }
         let pools = view.map.poolsInOrder.map { pool in
             let contents = view.contents(of: pool)
-            let used = contents.rawBytes
+            let savings = PoolSavings(of: pool, view), used = savings.spaceUsed(by: contents.rawBytes)
             let available = view.availableBytes(in: pool)
             let traffic = view.traffic(of: pool.id)
             let whole = Double(used) + Double(available) * pool.rawRate
             var report = SpaceReport.Pool(
                 name: pool.name, id: pool.id.rawValue, pgNum: pool.groupCount,
                 stats: .init(
-                    stored: contents.bytes, storedRaw: used, objects: contents.objects, kbUsed: (used &+ 1023) >> 10,
+                    stored: contents.bytes, storedRaw: contents.rawBytes, objects: contents.objects,
+                    kbUsed: (used &+ 1023) >> 10,
                     bytesUsed: used,
                     percentUsed: whole > 0 ? Double(used) / whole : 0, maxAvail: available,
                     quotaObjects: pool.quota?.objects ?? 0, quotaBytes: pool.quota?.bytes ?? 0,
                     availRaw: pool.rawBytes(of: available, replicated: 0), rd: traffic.reads,
                     rdBytes: traffic.readBytes, wr: traffic.writes, wrBytes: traffic.writtenBytes))
+            report.stats.compression = savings.total
             if pool.erasure != nil { report.stats.storedReplicated = contents.replicatedBytes }
             return report
         }
@@ -71,7 +74,8 @@ enum SpaceCommands {
 }
 
 extension ClusterView {
-    /// How many bytes a pool can take before the first OSD is full, if new data is spread like its PGs.
+    /// How many bytes a pool can take before the first OSD is full, if new data is spread like its PGs, and does
+    /// not compress.
     fileprivate func availableBytes(in pool: Pool) -> UInt64 {
         var held: [OSDID: Int] = [:]
         let all = pgs.pgs[pool.id] ?? []

@@ -20,19 +20,25 @@ extension ClusterMetric {
                 text.add(
                     [
                         ("pool_id", "\(pool.id)"), ("name", pool.name.text), ("type", "\(pool.kind)"),
-                        ("description", code ?? "replica:\(pool.size)"), ("compression_mode", "none"),
+                        ("description", code ?? "replica:\(pool.size)"),
+                        ("compression_mode", "\(pool.compression.mode)"),
                         ("application", pool.application == "rbd" ? "Block" : pool.application),
                     ], UInt64(1))
             }
         },
         perPool("ceph_pool_stored", .gauge, "Bytes of its objects, each counted once") { $0.stored },
         perPool("ceph_pool_stored_raw", .gauge, "Bytes of all copies and shards") { $0.storedRaw },
-        perPool("ceph_pool_bytes_used", .gauge, "The same") { $0.bytesUsed },
+        perPool("ceph_pool_bytes_used", .gauge, "The same, after compression") { $0.bytesUsed },
         perPool("nacre_pool_stored_replicated", .gauge, "Bytes of its objects that are not encoded") {
             $0.storedReplicated ?? $0.stored
         },
-        perPool("ceph_pool_compress_bytes_used", .gauge, "0: nothing is compressed") { _ in 0 },
-        perPool("ceph_pool_compress_under_bytes", .gauge, "0: nothing is compressed") { _ in 0 },
+        perPool("ceph_pool_compress_bytes_used", .gauge, "Bytes that its compressed data takes") {
+            $0.compressBytesUsed
+        },
+        perPool("ceph_pool_compress_under_bytes", .gauge, "The plain size of that data") { $0.compressUnderBytes },
+        perPool("nacre_pool_compress_pending_bytes", .gauge, "Bytes that are still to be compressed") {
+            $0.compressPendingBytes
+        },
         perPool("ceph_pool_max_avail", .gauge, "Bytes that it can take before an OSD is full") { $0.maxAvail },
         perPool("ceph_pool_avail_raw", .gauge, "What their copies need") { $0.availRaw },
         perPool("ceph_pool_objects", .gauge, "Its objects") { $0.objects },

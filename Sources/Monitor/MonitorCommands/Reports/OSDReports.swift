@@ -161,6 +161,10 @@ package struct OSDUsage: Report, Hashable, Sendable {
         package var kbUsedMeta: UInt64? = 0
         /// Weights for single pools, which do not exist here.
         package var poolWeights: [String: Double]? = [:]
+        /// See `CompressionFields`.
+        package var compressUnderBytes: UInt64?
+        package var compressBytesUsed: UInt64?
+        package var compressPendingBytes: UInt64?
     }
 
     /// The totals.
@@ -185,6 +189,10 @@ package struct OSDUsage: Report, Hashable, Sendable {
         package var totalKbUsedData: UInt64?
         package var totalKbUsedOmap: UInt64? = 0
         package var totalKbUsedMeta: UInt64? = 0
+        /// See `CompressionFields`.
+        package var compressUnderBytes: UInt64?
+        package var compressBytesUsed: UInt64?
+        package var compressPendingBytes: UInt64?
     }
 
     /// The OSDs in order, or the roots and everything below them.
@@ -279,4 +287,8 @@ package struct PoolReport: Report, Hashable, Sendable {
     package var erasureCodeProfile: String?
     /// The bytes of data in a stripe of an erasure-coded pool.
     package var stripeWidth: Int?
+    /// Absent while all three have their defaults.
+    package var compressionMode: String?
+    package var compressionAlgorithm: String?
+    package var compressionRequiredRatio: Double?
 }

@@ -60,7 +60,7 @@ extension MapDump: ReadableReport {
 extension OSDUsage: ReadableReport {
     package var text: String {
         let isTree = nodes.contains { $0.children != nil }
-        let rows = (nodes + stray).map { node in
+        var rows = (nodes + stray).map { node in
             [
                 "\(node.id)", node.deviceClass ?? "", TextFormat.decimal(node.crushWeight, 5),
                 node.children == nil ? TextFormat.decimal(node.reweight, 5) : "-", TextFormat.bytes(node.kb << 10),
@@ -75,12 +75,20 @@ extension OSDUsage: ReadableReport {
             TextFormat.bytes(summary.totalKbAvail << 10), TextFormat.decimal(summary.averageUtilization, 2), "", "", "",
             "", "",
         ]
-        let titles: [(String, Alignment)] = [
+        rows.append(total)
+        var titles: [(String, Alignment)] = [
             ("ID", .right), ("CLASS", .right), ("WEIGHT", .right), ("REWEIGHT", .right), ("SIZE", .right),
             ("RAW USE", .right), ("AVAIL", .right), ("%USE", .right), ("VAR", .right), ("PGS", .right),
             ("IDEAL", .right), ("STATUS", .left), (isTree ? "TYPE NAME" : "", .left),
         ]
-        return TextFormat.table(titles, rows + [total])
+        if summary.hasCompression {
+            let column = titles.count - 2
+            titles.insert(contentsOf: [("SAVED", .right), ("TO COMPRESS", .right)], at: column)
+            for (row, usage) in ((nodes + stray).map(\.compression) + [summary.compression]).enumerated() {
+                rows[row].insert(contentsOf: [usage.savedBytes, usage.pendingBytes].map(TextFormat.bytes), at: column)
+            }
+        }
+        return TextFormat.table(titles, rows)
             + "MIN/MAX VAR: \(TextFormat.decimal(summary.minVar, 2))/\(TextFormat.decimal(summary.maxVar, 2))  STDDEV: "
             + "\(TextFormat.decimal(summary.dev, 2))  PGS FROM IDEAL: -\(TextFormat.decimal(-summary.lowestPgs, 2))/"
             + "+\(TextFormat.decimal(summary.highestPgs, 2))\n"

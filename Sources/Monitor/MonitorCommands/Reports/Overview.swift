@@ -77,6 +77,9 @@ package struct Overview: Report, Hashable, Sendable {
         package var available: UInt64
         /// The k of an erasure-coded pool.
         package var dataShards: Int?
+        /// What compression has saved in all copies, and what it has to do; absent for a pool without it.
+        package var savedBytes: UInt64?
+        package var pendingBytes: UInt64?
     }
 }
 

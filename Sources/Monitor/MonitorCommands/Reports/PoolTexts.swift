@@ -2,13 +2,19 @@ extension PoolReport: ReadableReport {
     package var text: String {
         let kind = erasureCodeProfile.map { "erasure profile \($0)" } ?? "replicated"
         let stripes = stripeWidth.map { " flags ec_overwrites stripe_width \($0)" } ?? ""
+        let compression: [String?] = [
+            compressionAlgorithm.map { " compression_algorithm \($0)" },
+            compressionMode.map { " compression_mode \($0)" },
+            compressionRequiredRatio.map { " compression_required_ratio \($0)" },
+        ]
+        let options = stripes + compression.compactMap(\.self).joined()
         return
             "pool \(pool) '\(poolName)' \(kind) size \(size) min_size \(minSize) crush_rule \(crushRule) pg_num \(pgNum) "
             + "pgp_num \(pgPlacementNum)" + (pgNumTarget == pgNum ? "" : " pg_num_target \(pgNumTarget)")
             + (pgNumPending == pgNum ? "" : " pg_num_pending \(pgNumPending)") + " created \(created)"
             + ((quotaMaxBytes ?? 0) == 0 ? "" : " max_bytes \(quotaMaxBytes ?? 0)")
             + ((quotaMaxObjects ?? 0) == 0 ? "" : " max_objects \(quotaMaxObjects ?? 0)")
-            + stripes + (application.isEmpty ? "" : " application \(application)")
+            + options + (application.isEmpty ? "" : " application \(application)")
     }
 
     /// The text for one variable of the pool, or for `all`.

@@ -21,6 +21,8 @@ extension SpaceReport {
         let hasShards = pools.contains { $0.stats.storedReplicated != nil }
         if hasShards, withQuotas { titles.append(("NOT ENCODED", .right)) }
         if withQuotas { titles += [("QUOTA OBJECTS", .right), ("QUOTA BYTES", .right)] }
+        let showsCompression = withQuotas && pools.contains(where: \.stats.hasCompression)
+        if showsCompression { titles += ["USED COMPR", "UNDER COMPR", "SAVED", "TO COMPRESS"].map { ($0, .right) } }
         let rows = pools.map { pool in
             let stats = pool.stats
             let replicated = hasShards ? [stats.storedReplicated.map(TextFormat.bytes) ?? "-"] : []
@@ -28,11 +30,15 @@ extension SpaceReport {
                 stats.quotaObjects == 0 ? "N/A" : "\(stats.quotaObjects)",
                 stats.quotaBytes == 0 ? "N/A" : TextFormat.bytes(stats.quotaBytes),
             ]
+            let usage = stats.compression
+            let sizes =
+                showsCompression ? [usage.storedBytes, usage.plainBytes, usage.savedBytes, usage.pendingBytes] : []
+            let details: [String] = replicated + quotas + sizes.map(TextFormat.bytes)
             return [
                 pool.name.text, "\(pool.id)", "\(pool.pgNum)", TextFormat.bytes(stats.stored), "\(stats.objects)",
                 TextFormat.bytes(stats.bytesUsed), TextFormat.decimal(stats.percentUsed * 100, 2),
                 TextFormat.bytes(stats.maxAvail),
-            ] + (withQuotas ? replicated + quotas : [])
+            ] + (withQuotas ? details : [])
         }
         let classes = statsByClass.sorted { $0.key < $1.key }.map { row($0.key, $0.value) }
         return "--- RAW STORAGE ---\n" + TextFormat.table(rawTitles, classes + [row("TOTAL", stats)])

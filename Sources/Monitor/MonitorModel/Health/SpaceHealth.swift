@@ -30,6 +30,7 @@ extension ClusterView {
         add(
             "OSD_FULL", .error, "\(full.count) full osd(s)", full.count,
             full.map(line) + refusedOverwrites(on: full, states))
+        checkOvercommitment(of: full + near, add)
         checkStoppedRepairs(states, add)
         if full.isEmpty, near.isEmpty { checkSpareSpace(states, add) }
     }
@@ -44,6 +45,19 @@ extension ClusterView {
                 "pool '\($0.name)' is erasure-coded: overwrites fail too, in \(pgs.count) of its \($0.groupCount) pgs"
             }
         }
+    }
+
+    /// Overwrites may compress worse than the old data. They can fail if an OSD could not store its data plain.
+    private func checkOvercommitment(of osds: [OSDID], _ add: AddCheck) {
+        let lines = osds.sorted().compactMap { osd -> String? in
+            guard let reported = watch.reports[osd]?.statistics else { return nil }
+            let saved = reported.compression.values.sum.savedBytes, share = usedShare(of: osd, adding: saved)
+            guard saved > 0, reported.isFull || share >= FullRatio.full else { return nil }
+            return "without compression, \(osd) would be \(Int(min(share, 1e6) * 100)) % full"
+        }
+        add(
+            "OSD_OVERCOMMITTED", .warning, "overwrites of compressed data may fail on \(lines.count) osd(s)",
+            lines.count, lines)
     }
 
     private func checkStoppedRepairs(_ states: [PGState], _ add: AddCheck) {
@@ -101,15 +115,19 @@ extension ClusterView {
         return units.indices.sorted { used[$0] > used[$1] }.prefix(32).map { units[$0] }
     }
 
-    /// The bytes that each pool has on each OSD. PG statistics count thin objects at their full size, so they only
-    /// serve to apportion an OSD's used space among pools.
+    /// The space that new copies of each pool's data on each OSD would take. PG statistics count thin objects at
+    /// their full size, so they only serve to apportion an OSD's used space among pools.
     private func poolLoads(_ states: [PGState]) -> [(spread: RecoverySpread, bytes: [OSDID: Double])] {
         var counted: [PoolID: [OSDID: Double]] = [:], totals: [OSDID: Double] = [:]
+        let allSavings = map.pools.mapValues { PoolSavings(of: $0, self) }
         for state in states {
-            guard let pool = map.pools[state.id.pool], let counts = state.statistics?.counts else { continue }
-            let bytes = Double(pool.rawBytes(of: counts)) / Double(pool.size)
+            guard let pool = map.pools[state.id.pool], let savings = allSavings[pool.id],
+                let counts = state.statistics?.counts
+            else { continue }
+            let plain = pool.rawBytes(of: counts), bytes = Double(savings.spaceUsed(by: plain)) / Double(pool.size)
             for osd in state.pg.placement.up where bytes > 0 {
-                counted[pool.id, default: [:]][osd, default: 0] += bytes
+                counted[pool.id, default: [:]][osd, default: 0] +=
+                    Double(savings.spaceNeeded(toCopy: plain)) / Double(pool.size)
                 totals[osd, default: 0] += bytes
             }
         }

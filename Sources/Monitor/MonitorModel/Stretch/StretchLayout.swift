@@ -126,14 +126,17 @@ package struct StretchLayout {
     /// The space of one copy of the pools whose rules begin at each root. PG statistics count thin objects at their
     /// full size, so the used space of the OSDs limits them.
     private func bytesByRoot(_ view: ClusterView) -> [ItemID: UInt64] {
-        let raw = view.allStates.reduce(0.0) {
-            $0 + Double($1.statistics?.counts.bytes ?? 0) * Double($1.pg.placement.acting.count)
+        let savings = view.map.pools.mapValues { PoolSavings(of: $0, view) }
+        let raw = view.allStates.reduce(0.0) { sum, state in
+            let copy = savings[state.id.pool]?.spaceUsed(by: state.statistics?.counts.bytes ?? 0) ?? 0
+            return sum + Double(copy) * Double(state.pg.placement.acting.count)
         }
         let used = view.watch.reports.values.reduce(UInt64(0)) { $0 &+ $1.statistics.used }
         var bytes: [ItemID: UInt64] = [:]
         for pool in view.map.poolsInOrder where raw > 0 {
             guard let rule = map.pools[pool.id].flatMap({ stretchedRule(RuleID($0.rule)) }) else { continue }
-            let share = Double(view.contents(of: pool).bytes) * min(1, Double(used) / raw)
+            let copy = savings[pool.id]?.spaceNeeded(toCopy: view.contents(of: pool).bytes) ?? 0
+            let share = Double(copy) * min(1, Double(used) / raw)
             bytes[rule.root, default: 0] &+= UInt64(min(share, 0x1p62))
         }
         return bytes

@@ -47,7 +47,7 @@ extension StatusPage {
         }
         // A column has a title, a value to sort by, and a cell.
         function table(name, columns, items, first, limit = Infinity) {
-          const chosen = state.order[name] ?? first, value = columns[chosen][1];
+          const chosen = state.order[name] in columns ? state.order[name] : first, value = columns[chosen][1];
           const rows = [...items].sort((a, b) => chosen ? value(b) - value(a) : value(a) < value(b) ? -1 : 1);
           const head = columns.map(([text], index) => {
             const cell = make('th', index == chosen ? 'chosen' : '', text);
@@ -141,10 +141,13 @@ extension StatusPage {
 
         function pools(o, details) {
           const share = pool => pool.stored / (pool.stored + pool.available || 1);
+          const column = (name, key) => [name, p => p[key] || 0, p => p[key] == null ? '–' : size(p[key])];
+          const compression = details.pools.some(p => p.saved_bytes != null)
+            ? [column('Saved in all copies', 'saved_bytes'), column('To compress', 'pending_bytes')] : [];
           return [table('pools', [['Pool', p => p.name, p => p.name], ['Copies', rate, redundancy],
             ['PGs', p => p.pg_num, p => p.pg_num], ['Stored', p => p.stored, p => size(p.stored)],
-            ['Can still store', p => p.available, p => size(p.available)], ['Full', share, p => bar(share(p))]],
-          details.pools, 3)];
+            ['Can still store', p => p.available, p => size(p.available)], ['Full', share, p => bar(share(p))],
+            ...compression], details.pools, 3)];
         }
 
         function trouble(osd) {

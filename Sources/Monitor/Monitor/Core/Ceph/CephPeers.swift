@@ -413,8 +413,10 @@ extension SpaceReport {
 extension SpaceReport.Pool {
     fileprivate func cephStatistics(_ map: OSDMap) -> CephPoolStatistics {
         let copies = UInt64(map.pools[PoolID(id)]?.size ?? 0)
-        return CephPoolStatistics(
+        var statistics = CephPoolStatistics(
             name, stored: stats.stored, used: stats.bytesUsed, objects: stats.objects, copies: stats.objects * copies,
             reads: (stats.rd ?? 0, (stats.rdBytes ?? 0) >> 10), writes: (stats.wr ?? 0, (stats.wrBytes ?? 0) >> 10))
+        statistics.compression = stats.compression
+        return statistics
     }
 }
