@@ -20,8 +20,8 @@ CEPH_DASHBOARDS = Path("/etc/grafana/dashboards/ceph-dashboard")
 WITHOUT_DATA = {
     "ceph_bluefs_": "Nacre does not use BlueStore",
     "ceph_bluestore_": "Nacre does not use BlueStore",
-    "ceph_pool_compress_under_bytes": "Nacre does not compress",
-    'compression_mode!="none"': "Nacre does not compress",
+    "ceph_pool_compress_under_bytes": "no pool of the test is compressed",
+    'compression_mode!="none"': "no pool of the test is compressed",
     "ceph_mds_": "Nacre has no file system",
     "ceph_rgw_": "the S3 gateway has no metrics",
     "exported_instance": "the label does not exist with `honor_labels`, as in Ceph; the panels then show all hosts",
