@@ -36,19 +36,26 @@ struct DamageReport {
         guard !lossKeys.isEmpty else { return }
         var found: [UInt64: [UInt64]] = [:]
         let buffer = BlockBuffer(count: StoreLimits.blockSize)
+        let decoder = FrameDecoder(geometry: geometry)
+        func fetch(_ finalBlock: UInt64, into target: UnsafeMutableRawBufferPointer) -> Bool {
+            device.failure(ofReading: location(finalBlock) * UInt64(StoreLimits.blockSize), into: target) == nil
+        }
         try metadata.forEach(StoreKeys.unitTag) { key, value throws(WireError) in
             let unit = try UnitRecord(value)
             for within in 0..<StoreLimits.blocksPerUnit where unit.has(within) {
-                let finalBlock = geometry.finalBlock(of: within, in: unit)
-                guard finalBlock >= end || blocks.contains(finalBlock) else { continue }
+                let content: UnsafeRawBufferPointer?
+                if let piece = unit.compressedPiece(of: within) {
+                    guard piece.parts.contains(where: { geometry.blocks(of: $0).upperBound > end }) else { continue }
+                    content = decoder.decode(within, of: piece, fetch: fetch)
+                } else {
+                    let finalBlock = geometry.finalBlock(of: within, in: unit)
+                    guard finalBlock >= end || blocks.contains(finalBlock) else { continue }
+                    content = fetch(finalBlock, into: buffer.bytes) ? UnsafeRawBufferPointer(buffer.bytes) : nil
+                }
                 let number = try StoreKeys.objectNumber(key)
                 let block = UnitRecord.blockNumber(try StoreKeys.unitIndex(key), within)
-                let offset = location(finalBlock) * UInt64(StoreLimits.blockSize)
                 let checksum = unit.checksums[within] ^ UnitRecord.seed(object: number, block: block)
-                let isIntact =
-                    device.failure(ofReading: offset, into: buffer.bytes) == nil
-                    && Checksum.crc32c(UnsafeRawBufferPointer(buffer.bytes)) == checksum
-                if !isIntact { found[number, default: []].append(block) }
+                if content.map({ Checksum.crc32c($0) }) != checksum { found[number, default: []].append(block) }
             }
         }
         guard !found.isEmpty else { return }

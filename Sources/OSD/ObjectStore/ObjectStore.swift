@@ -174,7 +174,6 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         guard stopReason == nil else { return }
         do throws(StoreError) {
             let batch = try body()
-            if !directWrite.isEmpty { beginDirectWrite(batch) }
             putChangedRecords(&keyWriter)
             metadata.append(keyWriter.take(), to: batch)
             if keyWriter.bytesTaken > StoreLimits.keyBufferBytes - StoreLimits.blockSize {

@@ -40,6 +40,9 @@ public struct StoreCounters: Hashable, Sendable {
     public var resharedUnits: UInt64 = 0
     /// Parts of units given to small objects.
     public var smallExtents: UInt64 = 0
+    /// Compressed pieces and loose blocks that were allocated.
+    public var compressedPieces: UInt64 = 0
+    public var looseBlocks: UInt64 = 0
     /// Whole units that were overwritten in place because the store was full.
     public var overwrittenUnits: UInt64 = 0
 

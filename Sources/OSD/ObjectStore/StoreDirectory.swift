@@ -247,7 +247,7 @@ public final class StoreDirectory: Sendable {
         beforeWaiting: () -> Void = {}
     ) throws(StoreError) -> DiskStore {
         let device = try openDevice(options, beforeWaiting: beforeWaiting)
-        let superblock = try DiskStore.readSuperblock(device)
+        let superblock = try Superblock.read(from: device)
         let identity = superblock.identity
         if let cluster, cluster != identity.cluster {
             throw StoreError(
@@ -280,7 +280,7 @@ public final class StoreDirectory: Sendable {
         } catch {
             throw .fromErrno(error.code, "cannot open the store in \(path)", error.description)
         }
-        if let journal = device.journal, try journal.range.upperBound != DiskStore.readSuperblock(device).dataStart {
+        if let journal = device.journal, try journal.range.upperBound != Superblock.read(from: device).dataStart {
             throw StoreError(
                 .foreign, "\(journal.path) is not as long as the journal: recreate this OSD from its peers")
         }
@@ -327,7 +327,7 @@ extension StoreError {
 extension ObjectStore {
     /// The identity of the store on the device.
     public static func identity(of device: Device) throws(StoreError) -> StoreIdentity {
-        try readSuperblock(device).identity
+        try Superblock.read(from: device).identity
     }
 
     /// Bytes of the journal.

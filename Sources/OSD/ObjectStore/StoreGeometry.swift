@@ -1,10 +1,10 @@
 /// The positions of the journal and of the data units in the block file. They are fixed when the store is formatted.
-struct StoreGeometry {
+package struct StoreGeometry {
     let journalLength: UInt64
     let deferredLength: UInt64
     let dataStart: UInt64
 
-    init(_ superblock: Superblock) {
+    package init(_ superblock: Superblock) {
         (journalLength, deferredLength) = (superblock.journalLength, superblock.deferredLength)
         dataStart = superblock.dataStart
     }
@@ -23,10 +23,35 @@ struct StoreGeometry {
     @inline(__always)
     func firstBlock(of extent: UnitExtent) -> UInt64 { firstBlock(of: extent.unit) + UInt64(extent.first) }
 
-    /// The final location of a block of a unit: its number in the file.
+    /// The final location of a block of a unit: its number in the file. For a compressed block, this is its alias.
     @inline(__always)
-    func finalBlock(of block: Int, in unit: UnitRecord) -> UInt64 {
-        firstBlock(of: unit.extent(of: block)) + UInt64(block)
+    package func finalBlock(of block: Int, in unit: UnitRecord) -> UInt64 {
+        unit.layers.isEmpty
+            ? firstBlock(of: unit.extent) + UInt64(block) : finalBlock(of: block, in: unit.piece(of: block))
+    }
+
+    private func finalBlock(of block: Int, in piece: Piece) -> UInt64 {
+        switch piece {
+        case .extent(let extent): firstBlock(of: extent) + UInt64(block)
+        case .loose(let part, _): firstBlock(of: part)
+        case .compressed(let piece): aliases(ofPieceAt: piece.parts[0]).lowerBound + UInt64(block)
+        }
+    }
+
+    /// The numbers under which the plain blocks of a compressed piece are cached. They lie beyond any file.
+    func aliases(ofPieceAt part: UnitExtent) -> Range<UInt64> {
+        let count = UInt64(StoreLimits.blocksPerUnit), first = firstBlock(of: part) * count | 1 << 62
+        return first..<first + count
+    }
+
+    /// The number in the file of a compressed piece's stored block. Such blocks are never in the journal.
+    func storedBlock(_ number: Int, of piece: CompressedPiece) -> UInt64 {
+        var rest = number
+        for part in piece.parts {
+            if rest < Int(part.count) { return firstBlock(of: part) + UInt64(rest) }
+            rest -= Int(part.count)
+        }
+        preconditionFailure("the piece at \(piece.parts) has no block \(number)")
     }
 
     /// The numbers of an extent's blocks in the file.

@@ -9,6 +9,10 @@ public enum StoreLimits {
 
     /// An object of at most this many bytes shares a unit with others.
     package static let maxSmallObjectBytes = unitSize - blockSize
+    /// A compressed piece is split into at most this many parts, so that it can fill gaps.
+    static let maxPartsPerPiece = 3
+    /// A divided unit with at most this many blocks in use is worth emptying.
+    static let sparseUnitBlocks = 8
 
     /// Where the journal begins in the file; before it are the copies of the superblock.
     package static let journalStart: UInt64 = 64 << 10
@@ -200,6 +204,9 @@ public enum StoreLimits {
     /// Bytes that the metadata store reserves on its file system, in case others fill it. Replay writes to it the keys
     /// of a whole journal, as tables with an index and a filter.
     static func replayReserveBytes(journal: UInt64) -> UInt64 { journal + journal / 4 }
+
+    /// In format 7, a transaction logs about this many bytes of the map of units at most; see `MapBacklog`.
+    static func mapBytesPerTransaction(journal: UInt64) -> Int { batchTarget(journal: journal) / 8 }
 
     /// Bytes a batch gathers in a journal of this size before the next is begun.
     static func batchTarget(journal: UInt64) -> Int { min(batchTarget, Int(journal / 8)) }

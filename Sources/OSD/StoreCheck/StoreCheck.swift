@@ -105,13 +105,19 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     /// Blocks that are in the journal.
     private var deferred = DeferredBlocks()
     private let buffer = BlockBuffer(count: StoreLimits.unitSize)
+    private let geometry: StoreGeometry
+    private let decoder: FrameDecoder
+    /// The compressed pieces that the records have.
+    private var totals = CompressedTotals()
 
     /// Finds the superblock; throws when there is none.
     package init(device: Device, keys: Keys, report: @escaping (StoreFinding) -> Void) throws(StoreError) {
         self.device = device
         self.keys = keys
         self.report = report
-        superblock = try ObjectStore<Device, Keys>.readSuperblock(device)
+        superblock = try Superblock.read(from: device)
+        geometry = StoreGeometry(superblock)
+        decoder = FrameDecoder(geometry: geometry)
     }
 
     /// Runs the check; `progress` receives the completed fraction. Throws when the journal is damaged or the metadata
@@ -134,6 +140,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         try checkUnits(readingData: readingData, progress)
         checkReferences()
         checkAllocationMap()
+        try checkCompressedTotals()
     }
 
     private mutating func reportFinding(
@@ -288,18 +295,42 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
 
     private mutating func readAllocationMap() throws(StoreError) {
         unseenUnits = [Bool](repeating: false, count: contents.allUnits)
-        try forEach(StoreKeys.pageTag) { check, key, value throws(WireError) in
-            try MapPage.forEachExtent(key: key, value: value) { extent, count throws(WireError) in
-                guard check.conversion.isMapped(extent), Int(extent.unit) < check.contents.allUnits else {
-                    throw WireError("the map of units cannot have \(extent)")
-                }
-                if count > 1 { check.counted[extent] = count }
-                if extent.isPart {
-                    check.unseenParts.insert(extent)
-                } else {
-                    check.unseenUnits[Int(extent.unit)] = true
+        var isStale = false
+        try forEach(StoreKeys.staleMapTag) { _, _, _ in isStale = true }
+        guard !isStale else { return try rebuildAllocationMap() }
+        for tag in [StoreKeys.pageTag, StoreKeys.looseTag] {
+            try forEach(tag) { check, key, value throws(WireError) in
+                try MapPage.forEachExtent(key: key, value: value) { extent, count throws(WireError) in
+                    try check.addToMap(extent, references: count)
                 }
             }
+        }
+    }
+
+    /// Takes the map from the records, as the next start will.
+    private mutating func rebuildAllocationMap() throws(StoreError) {
+        try forEach(StoreKeys.unitTag) { check, _, value throws(WireError) in
+            try UnitRecord(value).forEachExtent { extent throws(WireError) in try check.addToMap(extent, references: 1)
+            }
+        }
+    }
+
+    private mutating func addToMap(_ extent: UnitExtent, references: UInt32) throws(WireError) {
+        guard conversion.isMapped(extent), Int(extent.unit) < contents.allUnits else {
+            throw WireError("the map of units cannot have \(extent)")
+        }
+        let isListed = extent.isPart ? !unseenParts.insert(extent).inserted : unseenUnits[Int(extent.unit)]
+        if !extent.isPart { unseenUnits[Int(extent.unit)] = true }
+        let count = references &+ (isListed ? counted[extent] ?? 1 : 0)
+        if count > 1 { counted[extent] = count }
+    }
+
+    private mutating func checkCompressedTotals() throws(StoreError) {
+        var stored = CompressedTotals()
+        try forEach(StoreKeys.totalsTag) { _, key, value throws(WireError) in try stored.load(key: key, value: value) }
+        for pool in Set(stored.byPool.keys).union(totals.byPool.keys).sorted()
+        where stored.byPool[pool] != totals.byPool[pool] {
+            reportFinding(.space, nil, "the compressed bytes of pool \(pool) are counted wrongly", repairedBy: .leaveIt)
         }
     }
 
@@ -351,6 +382,9 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         let owner = owners[number]
         if owner == nil {
             reportFinding(.orphan, nil, "unit \(index) of object number \(number), which does not exist")
+        }
+        for layer in unit.layers {
+            if let piece = layer.piece.compressed, seen[piece.parts[0]] == nil { totals.add(piece) }
         }
         var isReadable = true
         unit.forEachExtent { isReadable = checkExtent($0, number, index) && isReadable }
@@ -425,32 +459,38 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     private mutating func verify(_ unit: UnitRecord, _ number: UInt64, _ index: Int) {
         let blockSize = StoreLimits.blockSize
         let target = UnsafeMutableRawBufferPointer(rebasing: buffer.bytes[..<(Int(unit.extent.count) * blockSize)])
-        var isRead = true
-        do throws(DeviceError) {
-            try device.readNow(into: target, at: offset(of: unit.extent))
-        } catch {
-            isRead = false
-        }
+        let isRead = !unit.isPacked && (try? device.readNow(into: target, at: offset(of: unit.extent))) != nil
         for block in 0..<StoreLimits.blocksPerUnit where unit.has(block) {
-            let bytes = buffer.block(block)
-            let finalBlock = offset(of: unit.extent(of: block)) / UInt64(blockSize) + UInt64(block)
-            let inJournal = deferred.journalIndex(of: finalBlock).map(superblock.block(ofJournal:))
-            if !isRead || inJournal != nil || unit.extent(of: block) != unit.extent {
-                // One bad block must not make the others unreadable.
-                do throws(DeviceError) {
-                    try device.readNow(into: bytes, at: (inJournal ?? finalBlock) * UInt64(StoreLimits.blockSize))
-                } catch {
-                    reportFinding(
-                        .data, owners[number]?.id, "block \(index * StoreLimits.blocksPerUnit + block): \(error)")
-                    continue
-                }
-            }
-            contents.verifiedBlocks += 1
             let at = UInt64(index * StoreLimits.blocksPerUnit + block)
-            let checksum = Checksum.crc32c(UnsafeRawBufferPointer(bytes)) ^ UnitRecord.seed(object: number, block: at)
-            if checksum != unit.checksums[block] {
-                reportFinding(.data, owners[number]?.id, "block \(at) does not match its checksum")
+            do throws(DeviceError) {
+                let checksum = try content(of: block, in: unit, isExtentRead: isRead).map { Checksum.crc32c($0) }
+                contents.verifiedBlocks += 1
+                if checksum != unit.checksums[block] ^ UnitRecord.seed(object: number, block: at) {
+                    reportFinding(.data, owners[number]?.id, "block \(at) does not match its checksum")
+                }
+            } catch {
+                reportFinding(.data, owners[number]?.id, "block \(at): \(error)")
             }
         }
+    }
+
+    /// The plain bytes of a block; nil if its frame is damaged. With `isExtentRead`, `buffer` has the own extent.
+    private func content(of block: Int, in unit: UnitRecord, isExtentRead: Bool) throws(DeviceError)
+        -> UnsafeRawBufferPointer?
+    {
+        let blockSize = UInt64(StoreLimits.blockSize)
+        if let piece = unit.compressedPiece(of: block) {
+            return try decoder.decode(block, of: piece) { stored, target throws(DeviceError) in
+                try device.readNow(into: target, at: stored * blockSize)
+                return true
+            }
+        }
+        let finalBlock = geometry.finalBlock(of: block, in: unit)
+        let inJournal = deferred.journalIndex(of: finalBlock).map(superblock.block(ofJournal:))
+        if !isExtentRead || inJournal != nil || unit.piece(of: block) != .extent(unit.extent) {
+            // One bad block must not make the others unreadable.
+            try device.readNow(into: buffer.block(block), at: (inJournal ?? finalBlock) * blockSize)
+        }
+        return UnsafeRawBufferPointer(buffer.block(block))
     }
 }

@@ -25,7 +25,7 @@ final class Batch {
     var direct: [BlockEntry] = []
     /// The units of the direct writes, if each belongs to one object.
     var directUnits: [UInt32] = []
-    /// The extents of the direct writes that are parts of units shared by small objects.
+    /// The extents of the direct writes that `RecentBlocks` indexes by block, such as parts of units.
     var directParts: [UnitExtent] = []
     /// The buffers of the direct writes, kept until the writes complete.
     var directBuffers: [BlockBuffer] = []

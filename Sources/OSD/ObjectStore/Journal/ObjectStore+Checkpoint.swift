@@ -126,7 +126,7 @@ extension ObjectStore {
     /// Starts writing the next superblock, with the current state.
     private func writeSuperblock(position: JournalPosition) -> Superblock {
         var next = journal.nextSuperblock(after: superblock, position: position)
-        if allocator.conversion.isVersionWriteDue { next.version = Superblock.newestVersion }
+        if allocator.conversion.isVersionWriteDue { next.version = allocator.conversion.version + 1 }
         let buffer = BlockBuffer(count: StoreLimits.blockSize, from: buffers)
         next.encode(into: buffer.bytes)
         superblockBuffer = buffer
@@ -138,7 +138,7 @@ extension ObjectStore {
     func completeSuperblockWrite() {
         superblockBuffer = nil
         // The other superblock copy was written earlier, and the version never decreases.
-        if superblock.version == Superblock.newestVersion { allocator.markVersionWritten() }
+        allocator.markWritten(version: superblock.version)
         switch checkpoint {
         case .writingCommitPoint(let target, let next):
             superblock = next

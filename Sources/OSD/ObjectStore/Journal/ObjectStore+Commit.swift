@@ -86,5 +86,7 @@ extension ObjectStore {
         writeback.discard(blocks)
         recent.discard(blocks)
         for block in blocks { invalidateBlock(at: block) }
+        guard extent.isPart, allocator.hasFormat7 else { return }
+        for alias in geometry.aliases(ofPieceAt: extent) { reader.invalidate(alias) }
     }
 }

@@ -95,7 +95,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         try writeBack(leaving)
         try mappingDeviceErrors { () throws(DeviceError) in try device.flushNow() }
         for (finalBlock, _) in leaving { deferred.remove(finalBlock) }
-        let isNew = superblock.incarnation == 1 && superblock.version == Superblock.newestVersion
+        let isNew = superblock.incarnation == 1 && superblock.version >= Superblock.layeredVersion
         try writeKeys { writer in
             // A new store's unit map is empty, so it needs no conversion.
             if isNew { writer.put(StoreKeys.conversion, conversion.recordProgress(before: 0, of: 0, lsn: 0)) }
@@ -113,13 +113,13 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         superblock.incarnation += 1
         try writeSuperblock()
         // Now both superblocks have this version.
-        if superblock.version == Superblock.newestVersion { try readConversion() }
+        if superblock.version >= Superblock.layeredVersion { try readConversion() }
         return superblock
     }
 
     private mutating func readConversion() throws(StoreError) {
         do {
-            conversion = try FormatConversion(stored: try keys.value(StoreKeys.conversion))
+            conversion = try FormatConversion(version: superblock.version, stored: try keys.value(StoreKeys.conversion))
         } catch {
             throw StoreError(.failed, "metadata store: state of the conversion: \(error)")
         }

@@ -16,7 +16,7 @@ struct JournalPosition: Hashable {
 /// | offset | bytes | what |
 /// |---|---|---|
 /// | 0 | 8 | `NACREOSD` |
-/// | 8 | 4 | format version: 6 or 5; 4, and 2 without deferred length, are read |
+/// | 8 | 4 | format version: 7, 6 or 5; 4, and 2 without deferred length, are read |
 /// | 12 | 4 | OSD number |
 /// | 16 | 16 | cluster |
 /// | 32 | 16 | store |
@@ -36,10 +36,11 @@ struct JournalPosition: Hashable {
 package struct Superblock: Equatable {
     /// The format versions that are written, and the older ones that are read. Version 1 had neither clones nor the
     /// metadata store's binding. Version 3, never released, had blocks in free units. Version 4 had no parts of units.
-    /// Version 5 has neither layers nor a stored map of units.
-    static let newestVersion: UInt32 = 6
+    /// Version 5 has neither layers nor a stored map of units. Version 6 has no packed records.
+    static let newestVersion: UInt32 = 7
+    static let layeredVersion: UInt32 = 6
     static let previousVersion: UInt32 = 5
-    private static let readVersions = [2, 4, previousVersion, newestVersion]
+    private static let readVersions = [2, 4, previousVersion, layeredVersion, newestVersion]
     private static let magic: UInt64 = 0x44534f_455243414e
 
     var version: UInt32

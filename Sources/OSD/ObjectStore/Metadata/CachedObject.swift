@@ -22,6 +22,8 @@ final class CachedObject {
     private(set) var storedUnitsEnd = 0
     /// How many units before `storedUnitsEnd` are not loaded.
     private var unloaded = 0
+    /// The sum of `UnitRecord.packedWeight`.
+    private var packedWeight = 0
 
     // What the transaction being applied has changed.
     var recordChanged = false
@@ -53,7 +55,9 @@ final class CachedObject {
     }
 
     /// Replaces the record and drops all units, when the object is removed or created empty.
-    func replace(with new: ObjectRecord?) { (record, units, positions, storedUnitsEnd, unloaded) = (new, [], [], 0, 0) }
+    func replace(with new: ObjectRecord?) {
+        (record, units, positions, storedUnitsEnd, unloaded, packedWeight) = (new, [], [], 0, 0, 0)
+    }
 
     // MARK: Units
 
@@ -71,7 +75,7 @@ final class CachedObject {
     var unitCount: Int { positions.count }
 
     /// The memory of `units` and `positions`, in multiples of a unit record's size.
-    var weight: Int { units.count + positions.count * 2 / MemoryLayout<UnitRecord>.stride }
+    var weight: Int { units.count + packedWeight + positions.count * 2 / MemoryLayout<UnitRecord>.stride }
 
     func hasLoaded(_ index: Int) -> Bool { index >= storedUnitsEnd || position(of: index) != nil }
 
@@ -88,6 +92,34 @@ final class CachedObject {
         precondition(unloaded == 0 || hasLoaded(index), "unit \(index) of \(id) is not loaded")
         guard let position = position(of: index) else { return nil }
         return units[position]
+    }
+
+    /// The seed of a block's checksum.
+    func seed(of block: Int, inUnit index: Int) -> UInt32 {
+        UnitRecord.seed(object: number, block: UnitRecord.blockNumber(index, block))
+    }
+
+    /// The parts of a range that hold data, in order. Its units must be loaded.
+    func dataRanges(offset: UInt64, length: UInt64) -> [Range<UInt64>] {
+        guard let size = record?.size, offset < size, length > 0 else { return [] }
+        let end = length < size - offset ? offset + length : size
+        let unitSize = UInt64(StoreLimits.unitSize), blockSize = UInt64(StoreLimits.blockSize)
+        var result: [Range<UInt64>] = []
+        let first = Int(offset / unitSize)
+        for index in first..<max(first, min(unitCount, Int((end + unitSize - 1) / unitSize))) {
+            guard let unit = self.unit(index) else { continue }
+            for block in 0..<StoreLimits.blocksPerUnit where unit.has(block) {
+                let start = UInt64(index) * unitSize + UInt64(block) * blockSize
+                guard start < end, start + blockSize > offset else { continue }
+                let part = max(start, offset)..<min(start + blockSize, end)
+                if let before = result.last, before.upperBound == part.lowerBound {
+                    result[result.count - 1] = before.lowerBound..<part.upperBound
+                } else {
+                    result.append(part)
+                }
+            }
+        }
+        return result
     }
 
     /// Adds a unit read from the metadata store; nil for a hole. An already loaded unit is kept, because it may be
@@ -107,7 +139,11 @@ final class CachedObject {
     }
 
     private func put(_ unit: UnitRecord?, at index: Int) {
-        if let position = position(of: index) { return units[position] = unit }
+        packedWeight += unit?.packedWeight ?? 0
+        if let position = position(of: index) {
+            if packedWeight > 0 { packedWeight -= units[position]?.packedWeight ?? 0 }
+            return units[position] = unit
+        }
         if index >= positions.count { positions += repeatElement(Self.absent, count: index + 1 - positions.count) }
         positions[index] = UInt16(units.count)
         units.append(unit)

@@ -5,11 +5,14 @@ import Wire
 /// stored, startup reads all units' records, as in format 5.
 ///
 /// The key `V` has the number of pages that are stored (u32), or `complete`.
+///
+/// The step from format 6 to 7 changes only the superblocks. A store takes it when it is first asked to compress.
 package struct FormatConversion {
     private static let complete = UInt32.max
 
-    /// Whether both superblocks have the new version.
-    private(set) var hasNewVersion = false
+    /// The version that both superblocks have reached.
+    private(set) var version = Superblock.previousVersion
+    var wantsFormat7 = false
     private(set) var storedPages: UInt32 = 0
     /// Whether the store's owner allows the conversion to proceed.
     var isAllowed = false
@@ -19,14 +22,17 @@ package struct FormatConversion {
     /// A store in format 5.
     package init() {}
 
-    /// A store in format 6 with this value of the key `V`.
-    package init(stored: Bytes?) throws(WireError) {
-        hasNewVersion = true
+    /// A store in format 6 or 7 with this value of the key `V`.
+    package init(version: UInt32, stored: Bytes?) throws(WireError) {
+        self.version = version
         guard let stored else { return }
         var reader = ByteReader(stored)
         storedPages = try reader.readU32()
         try reader.expectEnd()
     }
+
+    /// Whether units may have layers.
+    var hasNewVersion: Bool { version >= Superblock.layeredVersion }
 
     package var isComplete: Bool { storedPages == Self.complete }
 
@@ -35,9 +41,11 @@ package struct FormatConversion {
     package func isMapped(_ extent: UnitExtent) -> Bool { MapPage.number(of: extent) < storedPages }
 
     /// True while the superblocks still need the new version written.
-    var isVersionWriteDue: Bool { isAllowed && !hasNewVersion }
+    var isVersionWriteDue: Bool {
+        hasNewVersion ? wantsFormat7 && isComplete && version < Superblock.newestVersion : isAllowed
+    }
 
-    mutating func markVersionWritten() { hasNewVersion = true }
+    mutating func markWritten(version: UInt32) { self.version = version }
 
     /// The record with this LSN stores the pages before `end`, of `total`. Returns the new value of the key `V`.
     mutating func recordProgress(before end: UInt32, of total: UInt32, lsn: UInt64) -> Bytes {

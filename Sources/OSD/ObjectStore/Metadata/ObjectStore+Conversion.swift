@@ -9,7 +9,7 @@ extension ObjectStore {
 
     /// How far the conversion has come.
     public var conversionState: ConversionState {
-        guard superblock.version == Superblock.newestVersion else { return .notBegun }
+        guard superblock.version >= Superblock.layeredVersion else { return .notBegun }
         if allocator.conversion.isComplete, allocator.conversion.lastLSN <= journal.committedLSN { return .done }
         return .underway(
             percent: UInt8(
@@ -19,10 +19,17 @@ extension ObjectStore {
     /// Stores the next pages of the unit map, once the previous ones are committed.
     @inline(__always)
     func advanceConversion() {
+        if !allocator.backlog.isEmpty { storeMapBacklog() }
         guard allocator.conversion.isAllowed, allocator.conversion.hasNewVersion, !allocator.conversion.isComplete,
             allocator.conversion.lastLSN <= journal.committedLSN
         else { return }
         takeConversionStep()
+    }
+
+    private func storeMapBacklog() {
+        guard allocator.backlog.lastLSN <= journal.committedLSN else { return }
+        logKeyChanges { batch, writer in allocator.storeBacklog(batch, &writer) }
+        closeBatchIfFull()
     }
 
     private func takeConversionStep() {

@@ -7,9 +7,39 @@ extension ObjectStore {
     public func delta(of id: ObjectID, fromClosestOf candidates: [ObjectID]) throws(StoreError) -> ObjectDelta? {
         guard !candidates.isEmpty, let size = try stat(id) else { return nil }
         let own = try loadAllUnits(of: id)
+        return try ObjectDelta(of: own, size: size, fromClosestOf: candidates, unitsOf: loadAllUnits)
+    }
+
+    /// The units and parts of units that these objects use together. What they share counts once.
+    package func extentCount(of ids: [ObjectID]) throws(StoreError) -> Int { try usedExtents(of: ids).count }
+
+    /// The bytes of those units and parts.
+    package func allocatedBytes(of ids: [ObjectID]) throws(StoreError) -> Int {
+        try usedExtents(of: ids).reduce(0) { $0 + Int($1.count) * StoreLimits.blockSize }
+    }
+
+    private func usedExtents(of ids: [ObjectID]) throws(StoreError) -> Set<UnitExtent> {
+        var extents: Set<UnitExtent> = []
+        for id in ids {
+            for unit in try loadAllUnits(of: id) { unit?.forEachExtent { extents.insert($0) } }
+        }
+        return extents
+    }
+
+    private func loadAllUnits(of id: ObjectID) throws(StoreError) -> [UnitRecord?] {
+        let object = try workingSet.loadObject(id, offset: 0, length: StorageLimits.objectSize)
+        return (0..<object.unitCount).map(object.unit)
+    }
+}
+
+extension ObjectDelta {
+    fileprivate init?(
+        of own: [UnitRecord?], size: UInt64, fromClosestOf candidates: [ObjectID],
+        unitsOf: (ObjectID) throws(StoreError) -> [UnitRecord?]
+    ) throws(StoreError) {
         var best: (id: ObjectID, units: [UnitRecord?], shared: Int)?
         for candidate in candidates {
-            let baseUnits = try loadAllUnits(of: candidate)
+            let baseUnits = try unitsOf(candidate)
             var shared = 0
             for index in 0..<min(own.count, baseUnits.count) {
                 if let unit = own[index], let other = baseUnits[index] {
@@ -18,21 +48,8 @@ extension ObjectStore {
             }
             if shared > best?.shared ?? 0 { best = (candidate, baseUnits, shared) }
         }
-        return best.map { ObjectDelta(base: $0.id, differences: Self.differingRanges(own, $0.units, upTo: size)) }
-    }
-
-    /// The units and parts of units that these objects use together. What they share counts once.
-    package func extentCount(of ids: [ObjectID]) throws(StoreError) -> Int {
-        var extents: Set<UnitExtent> = []
-        for id in ids {
-            for unit in try loadAllUnits(of: id) { unit?.forEachExtent { extents.insert($0) } }
-        }
-        return extents.count
-    }
-
-    private func loadAllUnits(of id: ObjectID) throws(StoreError) -> [UnitRecord?] {
-        let object = try workingSet.loadObject(id, offset: 0, length: StorageLimits.objectSize)
-        return (0..<object.unitCount).map(object.unit)
+        guard let best else { return nil }
+        self.init(base: best.id, differences: Self.differingRanges(own, best.units, upTo: size))
     }
 
     private static func differingRanges(_ own: [UnitRecord?], _ baseUnits: [UnitRecord?], upTo size: UInt64) -> [Range<

@@ -45,25 +45,6 @@ extension ObjectStore {
     public func extents(
         _ object: ObjectID, offset: UInt64 = 0, length: UInt64 = StorageLimits.objectSize
     ) throws(StoreError) -> [Range<UInt64>] {
-        let object = try workingSet.loadObject(object, offset: offset, length: length)
-        guard let size = object.record?.size, offset < size, length > 0 else { return [] }
-        let end = length < size - offset ? offset + length : size
-        let unitSize = UInt64(StoreLimits.unitSize), blockSize = UInt64(StoreLimits.blockSize)
-        var result: [Range<UInt64>] = []
-        let first = Int(offset / unitSize)
-        for index in first..<max(first, min(object.unitCount, Int((end + unitSize - 1) / unitSize))) {
-            guard let unit = object.unit(index) else { continue }
-            for block in 0..<StoreLimits.blocksPerUnit where unit.has(block) {
-                let start = UInt64(index) * unitSize + UInt64(block) * blockSize
-                guard start < end, start + blockSize > offset else { continue }
-                let part = max(start, offset)..<min(start + blockSize, end)
-                if let before = result.last, before.upperBound == part.lowerBound {
-                    result[result.count - 1] = before.lowerBound..<part.upperBound
-                } else {
-                    result.append(part)
-                }
-            }
-        }
-        return result
+        try workingSet.loadObject(object, offset: offset, length: length).dataRanges(offset: offset, length: length)
     }
 }

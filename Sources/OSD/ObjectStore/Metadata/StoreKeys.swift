@@ -9,6 +9,9 @@ import Wire
 /// | `U` object number, index of the unit (u32) | `UnitRecord` |
 /// | `M` object number, key | omap value |
 /// | `A` number of a page (u32) | format 6: `MapPage` |
+/// | `B` unit number (u32) | format 7: its loose blocks; see `MapPage` |
+/// | `Y` | format 7: nothing; see `MapBacklog` |
+/// | `Z` pool (u64) | format 7: see `CompressedTotals` |
 /// | `R` unit number (u32), for a part of it a byte as in `UnitRecord` | format 5: its number of references (u32), if more than one |
 /// | `V` | format 6: how much of the map is stored; see `FormatConversion` |
 /// | `N` as `O`, for a version that was removed | format 6: nothing; see `Coalescing` |
@@ -29,6 +32,10 @@ package enum StoreKeys {
     package static let referencesTag = UInt8(ascii: "R")
     package static let pgTag = UInt8(ascii: "G")
     package static let holeTag = UInt8(ascii: "H")
+    package static let looseTag = UInt8(ascii: "B")
+    package static let totalsTag = UInt8(ascii: "Z")
+    package static let staleMapTag = UInt8(ascii: "Y")
+    static let staleMap = Bytes([staleMapTag])
     package static let pageTag = UInt8(ascii: "A")
     static let coalescingTag = UInt8(ascii: "N")
     static let conversionTag = UInt8(ascii: "V")
@@ -43,7 +50,7 @@ package enum StoreKeys {
     /// The first bytes of all kinds of keys.
     package static let tags = [
         bindingTag, epochTag, holeTag, segmentTag, lostTag, truncationTag, objectTag, unitTag, omapTag, referencesTag,
-        pgTag, pageTag, coalescingTag, conversionTag,
+        pgTag, pageTag, coalescingTag, conversionTag, looseTag, totalsTag, staleMapTag,
     ]
 
     private static func makeKey(_ tag: UInt8, _ capacity: Int, _ body: (inout ByteWriter) -> Void) -> Bytes {
@@ -164,6 +171,17 @@ package enum StoreKeys {
         let extent = try UnitExtent(unit: unit, part: try reader.readU8())
         try reader.expectEnd()
         return extent
+    }
+
+    static func looseBlocks(_ unit: UInt32) -> Bytes { .encoding(capacity: 5) { writeLooseBlocks(unit, into: &$0) } }
+
+    static func writeLooseBlocks(_ unit: UInt32, into writer: inout ByteWriter) {
+        writer.writeU8(looseTag)
+        writer.writeU32(unit.byteSwapped)
+    }
+
+    static func compressedTotals(_ pool: PoolID) -> Bytes {
+        makeKey(totalsTag, 9) { $0.writeU64(UInt64(bitPattern: pool.rawValue).byteSwapped) }
     }
 
     static func page(_ number: UInt32) -> Bytes { .encoding(capacity: 5) { writePage(number, into: &$0) } }

@@ -6,21 +6,26 @@ import Wire
 /// units that the object shares with its older versions. Each block is in exactly one of these extents, at its own
 /// offset.
 ///
+/// Since format 7, a layer may be any `Piece`. A record with a compressed piece or a loose block is *packed*: it has
+/// only layers, and no extent of its own.
+///
 /// | bytes | what |
 /// |---|---|
-/// | 4 | unit number in the data region |
+/// | 4 | unit number in the data region; all ones if the record is packed |
 /// | 2 | which of the 16 blocks are present; others read as zeros |
 /// | 4 each | per present block its CRC32C, xored with the seed of object number and block number |
 /// | 0 or 1 | if the object has only a part of the unit: its first block in the upper half, their number in the lower; 0 if layers follow |
 /// | 6 each | since format 6, per layer: its unit number (u32), and which blocks are there (u16) |
+/// | … | instead of the last two, per layer of a packed record: which blocks are there (u16), and the `Piece` |
 package struct UnitRecord: Equatable {
-    /// A unit that holds some of the blocks.
+    /// A piece that holds some of the blocks.
     package struct Layer: Equatable {
-        package var unit: UInt32
+        package var piece: Piece
         package var blocks: UInt16
     }
 
-    /// The unit's own extent, large enough for all present blocks. If there are layers, it is a whole unit.
+    /// The unit's own extent, large enough for all present blocks. If there are layers, it is a whole unit, or
+    /// `absent`.
     package private(set) var extent: UnitExtent
     /// Bit n: block n holds data.
     package private(set) var present: UInt16 = 0
@@ -29,6 +34,9 @@ package struct UnitRecord: Equatable {
     package private(set) var layers: [Layer] = []
 
     init(extent: UnitExtent) { self.extent = extent }
+
+    @inline(__always)
+    package var isPacked: Bool { extent.count == 0 }
 
     package static func == (left: UnitRecord, right: UnitRecord) -> Bool {
         guard left.extent == right.extent, left.present == right.present, left.layers == right.layers else {
@@ -59,61 +67,88 @@ package struct UnitRecord: Equatable {
 
     // MARK: Extents
 
-    /// The extent that holds a block, or would get it.
-    @inline(__always)
-    package func extent(of block: Int) -> UnitExtent {
-        for layer in layers where layer.blocks & (1 << UInt16(block)) != 0 { return UnitExtent(unit: layer.unit) }
-        return extent
+    /// The piece that holds a present block.
+    package func piece(of block: Int) -> Piece {
+        for layer in layers where layer.blocks & (1 << UInt16(block)) != 0 { return layer.piece }
+        return .extent(extent)
     }
+
+    /// Nil if the block is not compressed.
+    @inline(__always)
+    package func compressedPiece(of block: Int) -> CompressedPiece? { isPacked ? piece(of: block).compressed : nil }
+
+    /// The unit's own extent, if it has one, and then its layers.
+    package var pieces: [Layer] { isPacked ? layers : [Layer(piece: .extent(extent), blocks: ownBlocks)] + layers }
+
+    /// The approximate memory of a packed record's layers, in multiples of a record's size.
+    @inline(__always)
+    var packedWeight: Int { isPacked ? 3 + layers.count / 2 : 0 }
 
     private var ownBlocks: UInt16 { layers.reduce(present) { $0 & ~$1.blocks } }
 
-    /// The mask of the blocks that are stored in `unit`.
-    func blockMask(in unit: UInt32) -> UInt16 {
-        unit == extent.unit ? ownBlocks : layers.first { $0.unit == unit }?.blocks ?? 0
+    /// The mask of the blocks that are stored in a piece.
+    func blockMask(in piece: Piece) -> UInt16 {
+        piece == .extent(extent) ? ownBlocks : layers.first { $0.piece == piece }?.blocks ?? 0
     }
+
+    /// The mask of the blocks that are stored in a whole unit.
+    func blockMask(in unit: UInt32) -> UInt16 { blockMask(in: .extent(UnitExtent(unit: unit))) }
 
     /// The mask of the blocks that both records have at the same location.
     func blockMask(sharedWith other: UnitRecord) -> UInt16 {
-        guard !extent.isPart, !other.extent.isPart else { return extent == other.extent ? present & other.present : 0 }
-        return layers.reduce(ownBlocks & other.blockMask(in: extent.unit)) {
-            $0 | $1.blocks & other.blockMask(in: $1.unit)
+        layers.reduce(ownBlocks & other.blockMask(in: .extent(extent))) {
+            $0 | $1.blocks & other.blockMask(in: $1.piece)
         }
     }
 
     /// Passes each extent to `body`. The record holds one reference to each.
     package func forEachExtent<Failure: Error>(_ body: (UnitExtent) throws(Failure) -> Void) throws(Failure) {
-        try body(extent)
-        for layer in layers { try body(UnitExtent(unit: layer.unit)) }
+        if !isPacked { try body(extent) }
+        for layer in layers { try layer.piece.forEachExtent(body) }
     }
 
     /// New blocks go to this unit from now on. The former extent becomes a layer.
     mutating func addLayer(writingTo unit: UInt32) {
         precondition(!extent.isPart, "part \(extent) becomes a layer")
-        layers.append(Layer(unit: extent.unit, blocks: ownBlocks))
+        layers.append(Layer(piece: .extent(extent), blocks: ownBlocks))
         extent = UnitExtent(unit: unit)
     }
 
-    /// Removes an extent without blocks, and returns it. Nil if there is none, or it is the only extent.
-    mutating func removeEmptyExtent() -> UnitExtent? {
-        guard let last = layers.last else { return nil }
-        if let index = layers.firstIndex(where: { $0.blocks == 0 }) {
-            return UnitExtent(unit: layers.remove(at: index).unit)
+    /// Records that the blocks are in this piece, which makes the record packed. Their checksums do not change.
+    mutating func place(_ blocks: UInt16, in piece: Piece) {
+        if !isPacked {
+            layers.append(Layer(piece: .extent(extent), blocks: ownBlocks))
+            extent = .absent
         }
-        guard ownBlocks == 0 else { return nil }
-        defer { extent = UnitExtent(unit: last.unit) }
+        present |= blocks
+        for index in layers.indices { layers[index].blocks &= ~blocks }
+        if let index = layers.firstIndex(where: { $0.piece == piece }) {
+            layers[index].blocks |= blocks
+        } else {
+            layers.append(Layer(piece: piece, blocks: blocks))
+        }
+    }
+
+    /// Removes a piece without blocks, and returns it. Nil if there is none, or only the own extent is left. A record
+    /// stays packed only if it has to.
+    mutating func removeEmptyPiece() -> Piece? {
+        if let index = layers.firstIndex(where: { $0.blocks == 0 }) { return layers.remove(at: index).piece }
+        guard case .extent(let last) = layers.last?.piece, ownBlocks == 0,
+            layers.count == 1 || layers.allSatisfy({ $0.piece.isWholeUnit })
+        else { return nil }
+        defer { extent = last }
         layers.removeLast()
-        return extent
+        return isPacked ? nil : .extent(extent)
     }
 
     /// Reassigns the blocks in unit `source` to unit `target`, which may already hold some blocks.
     mutating func reassignBlocks(from source: UInt32, to target: UInt32) {
         let moved = blockMask(in: source) | blockMask(in: target)
-        layers.removeAll { $0.unit == source || $0.unit == target }
+        layers.removeAll { $0.blocks & moved != 0 }
         if extent.unit == source || extent.unit == target {
             extent = UnitExtent(unit: target)
         } else {
-            layers.append(Layer(unit: target, blocks: moved))
+            layers.append(Layer(piece: .extent(UnitExtent(unit: target)), blocks: moved))
         }
     }
 
@@ -130,12 +165,20 @@ package struct UnitRecord: Equatable {
             }
             return end
         }
+        if isPacked { return writePieces(into: &writer) }
         if extent.isPart { writer.writeU8(extent.part) }
         guard !layers.isEmpty else { return }
         writer.writeU8(0)
         for layer in layers {
-            writer.writeU32(layer.unit)
+            writer.writeU32(layer.piece.firstExtent.unit)
             writer.writeU16(layer.blocks)
+        }
+    }
+
+    private func writePieces(into writer: inout ByteWriter) {
+        for layer in layers {
+            writer.writeU16(layer.blocks)
+            layer.piece.encode(into: &writer)
         }
     }
 
@@ -145,6 +188,10 @@ package struct UnitRecord: Equatable {
         present = try reader.readU16()
         for block in 0..<StoreLimits.blocksPerUnit where has(block) { checksums[block] = try reader.readU32() }
         guard reader.remaining > 0 else { return }
+        guard extent.unit != UnitExtent.absent.unit else {
+            try readPieces(from: &reader)
+            return
+        }
         let part = try reader.readU8()
         guard part != 0 else {
             try readLayers(from: &reader)
@@ -157,12 +204,24 @@ package struct UnitRecord: Equatable {
 
     private mutating func readLayers(from reader: inout ByteReader) throws(WireError) {
         repeat {
-            let layer = Layer(unit: try reader.readU32(), blocks: try reader.readU16())
-            guard layer.blocks != 0, layer.blocks & ~ownBlocks == 0, layer.blocks != ownBlocks,
-                blockMask(in: layer.unit) == 0
-            else { throw WireError("unit \(layer.unit) cannot be a layer of unit \(extent)") }
-            layers.append(layer)
+            let unit = try reader.readU32(), blocks = try reader.readU16()
+            guard blocks != 0, blocks & ~ownBlocks == 0, blocks != ownBlocks, blockMask(in: unit) == 0 else {
+                throw WireError("unit \(unit) cannot be a layer of unit \(extent)")
+            }
+            layers.append(Layer(piece: .extent(UnitExtent(unit: unit)), blocks: blocks))
         } while reader.remaining > 0
+    }
+
+    private mutating func readPieces(from reader: inout ByteReader) throws(WireError) {
+        extent = .absent
+        while ownBlocks != 0 {
+            let blocks = try reader.readU16(), piece = try Piece(from: &reader, holding: blocks)
+            guard blocks & ~ownBlocks == 0, blockMask(in: piece) == 0 else {
+                throw WireError("the piece at \(piece.firstExtent) overlaps another one")
+            }
+            layers.append(Layer(piece: piece, blocks: blocks))
+        }
+        try reader.expectEnd()
     }
 
     /// The value that a block's checksum is xored with, so that a block written to or read from the wrong location does

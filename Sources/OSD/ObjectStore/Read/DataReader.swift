@@ -29,6 +29,7 @@ final class DataReader<Device: BlockDevice> {
     private var hungReads = HungReads()
     /// Reads in flight when the store stopped: the device may still write into their memory.
     private var abandonedReads: [ReadOperation] = []
+    private lazy var frameBuffer = BlockBuffer(count: FrameLayout.blocksPerFrame * StoreLimits.blockSize)
     private var corruptBlocks: UInt64 = 0
     private var cachedBlocks: UInt64 = 0
 
@@ -113,7 +114,8 @@ final class DataReader<Device: BlockDevice> {
             let address = geometry.finalBlock(of: within, in: unit)
             let plain = unit.checksums[within] ^ UnitRecord.seed(object: number, block: block)
             if !read.isCached { read.checksums.append(plain) }
-            if let content = recent.newestContent(address) {
+            let piece = unit.compressedPiece(of: within)
+            if piece == nil, let content = recent.newestContent(address) {
                 buffer.block(index).copyMemory(from: UnsafeRawBufferPointer(content.bytes))
                 guard Checksum.crc32c(UnsafeRawBufferPointer(buffer.block(index))) == plain else {
                     corruptBlocks += 1
@@ -138,6 +140,12 @@ final class DataReader<Device: BlockDevice> {
                 }
             }
             read.expected.append((index, address, plain, cache?.invalidationCount(of: address) ?? 0))
+            if let piece {
+                issue()
+                if read.compressed == nil { read.compressed = CompressedRead() }
+                read.compressed?.add(within, of: piece, at: index)
+                continue
+            }
             let location = writeback.location(of: address)
             if location != address, count > 1 {
                 let content = BlockReference(buffer: BlockBuffer(count: StoreLimits.blockSize, from: buffers), index: 0)
@@ -153,8 +161,29 @@ final class DataReader<Device: BlockDevice> {
             }
         }
         issue()
+        if let compressed = read.compressed { try fetch(compressed, for: read, into: buffer) }
         if read.outstanding == 0 { verifyAndDeliver(read, &completions) } else { reads[nextRead] = read }
         return readsQueued >= StoreLimits.readsPerEarlySubmit
+    }
+
+    /// Issues the reads of compressed blocks. Decodes them at once if the read needs nothing from the device.
+    private func fetch(_ compressed: CompressedRead, for read: ReadOperation, into buffer: AlignedMemory)
+        throws(StoreError)
+    {
+        compressed.fetch(geometry, recent, buffers) { issueDeviceRead(read, into: $0, at: $1) }
+        guard read.outstanding == 0, let bad = decodeAndVerify(read, in: buffer) else { return }
+        corruptBlocks += 1
+        let block = read.offset / UInt64(StoreLimits.blockSize) + UInt64(bad)
+        throw .corrupt(read.object, block: block, "checksum does not match; repair it from another copy")
+    }
+
+    /// Returns the index of the first fetched block that is damaged.
+    @inline(__always)
+    private func decodeAndVerify(_ read: ReadOperation, in buffer: AlignedMemory) -> Int? {
+        let undecoded = read.compressed?.decode(into: buffer.base, scratch: frameBuffer)
+        return read.expected.first {
+            $0.index == undecoded || Checksum.crc32c(UnsafeRawBufferPointer(buffer.block($0.index))) != $0.checksum
+        }?.index
     }
 
     private func issueDeviceRead(_ read: ReadOperation, into target: UnsafeMutableRawBufferPointer, at address: UInt64)
@@ -181,9 +210,7 @@ final class DataReader<Device: BlockDevice> {
         for block in read.relocatedBlocks {
             buffer.block(block.index).copyMemory(from: UnsafeRawBufferPointer(block.content.bytes))
         }
-        let bad = read.expected.first {
-            Checksum.crc32c(UnsafeRawBufferPointer(buffer.block($0.index))) != $0.checksum
-        }
+        let bad = decodeAndVerify(read, in: buffer)
         guard bad != nil || read.failure != 0 else {
             if let cache, read.isCached {
                 for block in read.expected {
@@ -200,12 +227,13 @@ final class DataReader<Device: BlockDevice> {
         if read.attempt < StoreLimits.readAttempts {
             read.attempt += 1
             read.failure = 0
+            read.compressed = nil
             read.expected.removeAll(keepingCapacity: true)
             read.relocatedBlocks.removeAll(keepingCapacity: true)
             return read
         }
         corruptBlocks += 1
-        let block = read.offset / UInt64(StoreLimits.blockSize) + UInt64(bad?.index ?? 0)
+        let block = read.offset / UInt64(StoreLimits.blockSize) + UInt64(bad ?? 0)
         let reason =
             read.failure != 0
             ? "the device cannot read it (errno \(-read.failure))"

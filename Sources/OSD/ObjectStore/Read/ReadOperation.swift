@@ -31,6 +31,8 @@ final class ReadOperation {
     /// Blocks whose newest content is not at their final location. The device may have read older content into the
     /// buffer.
     var relocatedBlocks: [(index: Int, content: BlockReference)] = []
+    /// The blocks in `expected` that must be decoded first.
+    var compressed: CompressedRead?
     /// The maximum number of relocated blocks that one device read may span. Zero on a retry, because their final
     /// locations may be the unreadable sectors.
     var maxSpannedBlocks: Int { attempt == 1 ? StoreLimits.maxSkippedBlocksPerRead : 0 }

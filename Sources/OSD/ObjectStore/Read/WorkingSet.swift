@@ -22,6 +22,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     /// The last value passed to `setCacheSize`.
     private var cacheSize: Int?
     private(set) var loads = Loads()
+    private let decoder: FrameDecoder
     private var mergeReads: UInt64 = 0
     private var blockingReads: UInt64 = 0
 
@@ -34,6 +35,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
         self.keys = keys
         (self.geometry, self.buffers, self.cache, self.recent) = (geometry, buffers, cache, recent)
         (self.writeback, self.metadata, self.allocator) = (writeback, metadata, allocator)
+        decoder = FrameDecoder(geometry: geometry)
         objects = ObjectCache(objects: options.cachedObjects, units: options.cachedUnits)
     }
 
@@ -322,11 +324,10 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     func checkOrPrefetch(blocks: UInt16, of unit: UnitRecord, _ load: Load?) -> Bool {
         var isReady = true
         var run: Range<UInt64>?
-        for block in 0..<StoreLimits.blocksPerUnit where blocks & (1 << UInt16(block)) != 0 {
-            let finalBlock = geometry.finalBlock(of: block, in: unit)
-            guard recent.newestContent(finalBlock) == nil, cache?.find(finalBlock) == nil else { continue }
+        func require(_ finalBlock: UInt64) {
+            guard recent.newestContent(finalBlock) == nil else { return }
             isReady = isReady && loads.content(of: finalBlock) != nil
-            guard let load, !loads.join(readOf: finalBlock, load) else { continue }
+            guard let load, !loads.join(readOf: finalBlock, load) else { return }
             if let found = run, found.upperBound == finalBlock,
                 writeback.location(of: finalBlock) == writeback.location(of: found.lowerBound) + UInt64(found.count)
             {
@@ -334,6 +335,18 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
             } else {
                 if let run { startBlockRead(run, for: load) }
                 run = finalBlock..<finalBlock + 1
+            }
+        }
+        var compressed: UInt16 = 0
+        for block in BlockMask.indices(blocks) {
+            let finalBlock = geometry.finalBlock(of: block, in: unit)
+            guard cache?.find(finalBlock) == nil else { continue }
+            if unit.compressedPiece(of: block) == nil { require(finalBlock) } else { compressed |= 1 << UInt16(block) }
+        }
+        for layer in unit.layers where layer.blocks & compressed != 0 {
+            guard let piece = layer.piece.compressed else { continue }
+            for number in BlockMask.indices(piece.layout.storedMask(for: layer.blocks & compressed)) {
+                require(geometry.storedBlock(number, of: piece))
             }
         }
         if let run, let load { startBlockRead(run, for: load) }
@@ -350,15 +363,28 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
 
     // MARK: - Old content
 
-    /// Copies a block from memory. False if it is not there, or does not have the checksum.
-    func copyFromMemory(_ finalBlock: UInt64, checksum: UInt32, into target: UnsafeMutableRawBufferPointer) -> Bool {
-        guard
-            let content = recent.newestContent(finalBlock).map({ UnsafeRawBufferPointer($0.bytes) }) ?? loads.content(
-                of: finalBlock)
-                ?? cache?.find(finalBlock)
-        else { return false }
+    /// Copies a present block of a unit from memory. False if it is not there, or does not verify with this seed.
+    func copyFromMemory(_ block: Int, of unit: UnitRecord, seed: UInt32, into target: UnsafeMutableRawBufferPointer)
+        -> Bool
+    {
+        let finalBlock = geometry.finalBlock(of: block, in: unit)
+        let loaded =
+            if let piece = unit.compressedPiece(of: block) {
+                decoder.decode(block, of: piece) { stored, target in
+                    guard let content = loadedContent(of: stored) else { return false }
+                    target.copyMemory(from: content)
+                    return true
+                }
+            } else {
+                loadedContent(of: finalBlock)
+            }
+        guard let content = loaded ?? cache?.find(finalBlock) else { return false }
         target.copyMemory(from: content)
-        return Checksum.crc32c(content) == checksum
+        return Checksum.crc32c(content) == unit.checksums[block] ^ seed
+    }
+
+    private func loadedContent(of finalBlock: UInt64) -> UnsafeRawBufferPointer? {
+        recent.newestContent(finalBlock).map { UnsafeRawBufferPointer($0.bytes) } ?? loads.content(of: finalBlock)
     }
 
     /// Fills `target` with the content of a block of the unit, whose checksum has this seed. False when it does not
@@ -373,9 +399,28 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
             _ = target.initializeMemory(as: UInt8.self, repeating: 0)
             return true
         }
-        let finalBlock = geometry.finalBlock(of: block, in: unit), checksum = unit.checksums[block] ^ seed
-        if copyFromMemory(finalBlock, checksum: checksum, into: target) { return true }
-        guard recent.newestContent(finalBlock) == nil else { return false }
+        if copyFromMemory(block, of: unit, seed: seed, into: target) { return true }
+        if let piece = unit.compressedPiece(of: block) {
+            let content = try decoder.decode(block, of: piece) { stored, target throws(StoreError) in
+                try readNow(stored, into: target)
+                return true
+            }
+            guard let content else {
+                _ = target.initializeMemory(as: UInt8.self, repeating: 0)
+                return false
+            }
+            target.copyMemory(from: content)
+        } else {
+            try readNow(geometry.finalBlock(of: block, in: unit), into: target)
+        }
+        return Checksum.crc32c(UnsafeRawBufferPointer(target)) == unit.checksums[block] ^ seed
+    }
+
+    /// Copies the newest content of a block, from the device unless it was just written.
+    private func readNow(_ finalBlock: UInt64, into target: UnsafeMutableRawBufferPointer) throws(StoreError) {
+        if let content = recent.newestContent(finalBlock) {
+            return target.copyMemory(from: UnsafeRawBufferPointer(content.bytes))
+        }
         mergeReads += 1
         blockingReads += 1
         do throws(DeviceError) {
@@ -384,7 +429,6 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
         } catch {
             throw StoreError(.failed, "the existing data around a partial write cannot be read: \(error)")
         }
-        return Checksum.crc32c(UnsafeRawBufferPointer(target)) == checksum
     }
 
     /// Copies the unit's `blocks` to their offsets in `buffer`, and returns those that do not verify.
@@ -416,9 +460,9 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
             func copy(_ block: Int) -> Bool {
                 let within = block % StoreLimits.blocksPerUnit, start = (block - first) * blockSize
                 guard let unit = object.unit(block / StoreLimits.blocksPerUnit), unit.has(within) else { return false }
-                let checksum = unit.checksums[within] ^ UnitRecord.seed(object: record.number, block: UInt64(block))
+                let seed = UnitRecord.seed(object: record.number, block: UInt64(block))
                 let part = UnsafeMutableRawBufferPointer(rebasing: target[start..<start + blockSize])
-                return copyFromMemory(geometry.finalBlock(of: within, in: unit), checksum: checksum, into: part)
+                return copyFromMemory(within, of: unit, seed: seed, into: part)
             }
             if skipped > 0 { isComplete = copy(first) }
             if skipped + data.count < target.count, skipped == 0 || end - first > 1 {

@@ -114,12 +114,12 @@ final class CoalescingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
         let mostBlocks = StoreLimits.blocksPerCoalescingStep(journal: geometry.journalLength)
         var blocks = 0, records = 0
         for index in cursor..<max(cursor, version.unitCount) {
-            guard let unit = version.unit(index), !unit.layers.isEmpty else { continue }
+            guard let unit = version.unit(index), !unit.layers.isEmpty, !unit.isPacked else { continue }
             guard blocks < mostBlocks, records < StoreLimits.recordsPerCoalescingStep else {
                 step.next = index
                 break
             }
-            var candidates = [unit.extent.unit] + unit.layers.map(\.unit)
+            var candidates = unit.pieces.map { $0.piece.firstExtent.unit }
             if first > 0 {
                 guard
                     let older = try workingSet.checkOrPrefetch(versions[first - 1], units: CachedObject.allUnits, load)
@@ -149,10 +149,12 @@ final class CoalescingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
         return step
     }
 
-    /// Plans to move all blocks into the fullest extent. Skips extents that are shared with other objects.
+    /// Plans to move all blocks into the fullest extent. Skips extents that other objects or packed records use.
     private func planMoves(among candidates: [UInt32], _ index: Int, of versions: [CachedObject]) -> [BlockMove] {
         let uses = candidates.compactMap { extent -> (extent: UInt32, users: [CachedObject], blocks: UInt16)? in
-            let users = versions.filter { ($0.unit(index)?.blockMask(in: extent) ?? 0) != 0 }
+            let users = versions.filter {
+                $0.unit(index).map { !$0.isPacked && $0.blockMask(in: extent) != 0 } ?? false
+            }
             guard users.count == allocator.space.units.referenceCount(UnitExtent(unit: extent)) else { return nil }
             return (extent, users, usedBlockMask(in: extent, index, of: users))
         }

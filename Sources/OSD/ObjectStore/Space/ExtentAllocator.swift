@@ -1,4 +1,5 @@
 import KeyValueStore
+import Storage
 import Wire
 
 /// Allocates the extents of the data region, counts their references, and grows or shrinks the block file.
@@ -18,9 +19,13 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     private(set) var space: Space
     private(set) var conversion: FormatConversion
     private var refill = HoleRefill()
-    /// The unit map pages that the current transaction has changed, and the shared extents that are in no page yet.
-    private var changedPages: [UInt32] = []
+    /// The keys of the map that the current transaction has changed, and the shared extents that are in no page yet.
+    private var changedKeys: [MapKey] = []
     private var changedSharedExtents: [UnitExtent] = []
+    private(set) var backlog = MapBacklog()
+    private var totals = CompressedTotals()
+    /// False while sparse units are being emptied, so that new pieces avoid them.
+    var fillsSparseUnits = true
     private var punches: UInt64 = 0
     private var failedPunches: UInt64 = 0
 
@@ -76,6 +81,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     /// Whether a write to blocks `0 ..< needed` of the unit has to copy its other blocks to a new extent. With
     /// `isCloned`, the unit will be shared by then.
     func mustCopy(_ unit: UnitRecord, capacity needed: Int, isCloned: Bool = false) -> Bool {
+        guard !unit.isPacked else { return false }
         guard unit.extent.isPart || !conversion.hasNewVersion else { return false }
         return needed > unit.extent.count || isCloned || space.units.isShared(unit.extent)
     }
@@ -93,51 +99,122 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
         object.unit(index).map { count <= $0.extent.count && !space.units.isShared($0.extent) } ?? false
     }
 
+    // MARK: - Pieces
+
+    /// The sizes of each pool's compressed pieces.
+    var compressedTotals: [PoolID: CompressionUsage] { totals.byPool }
+
+    /// Takes the parts for a compressed piece. They fill gaps first. `newUnit` is called at most once.
+    func allocatePiece(_ layout: FrameLayout, in pool: PoolID, newUnit: () throws(StoreError) -> UInt32)
+        throws(StoreError) -> CompressedPiece
+    {
+        var parts: [UnitExtent] = [], missing = layout.storedBlocks
+        while missing > 0 {
+            let isLast = parts.count == StoreLimits.maxPartsPerPiece - 1
+            let part = try allocateLargestPart((isLast ? missing : 1)...missing, newUnit)
+            recordAllocation(part)
+            parts.append(part)
+            missing -= Int(part.count)
+        }
+        let piece = CompressedPiece(pool: pool, layout: layout, parts: parts)
+        totals.add(piece)
+        return piece
+    }
+
+    /// Takes a place for this block of a unit.
+    func allocateLooseBlock(_ block: Int, newUnit: () throws(StoreError) -> UInt32) throws(StoreError) -> Piece {
+        let part = try allocateLargestPart(1...1, newUnit)
+        space.markLoose(part)
+        recordAllocation(part)
+        return .loose(part, block: UInt8(block))
+    }
+
+    private func allocateLargestPart(_ counts: ClosedRange<Int>, _ newUnit: () throws(StoreError) -> UInt32)
+        throws(StoreError) -> UnitExtent
+    {
+        precondition(hasFormat7, "a piece in format \(conversion.version)")
+        for count in counts.reversed() {
+            if let part = space.allocatePart(count, inSparseUnits: fillsSparseUnits) { return part }
+        }
+        return subdivide(try newUnit(), for: counts.upperBound)
+    }
+
+    /// The piece of a packed unit in which the block can be written in place, if there is one.
+    func ownPiece(for block: Int, of unit: UnitRecord) -> Piece? {
+        for layer in unit.layers where layer.piece.capacity & (1 << UInt16(block)) != 0 {
+            if layer.piece.compressed == nil, !space.units.isShared(layer.piece.firstExtent) { return layer.piece }
+        }
+        return nil
+    }
+
+    /// The number of loose blocks that a write to these blocks of a packed unit would allocate.
+    func newBlocks(toWrite blocks: UInt16, of unit: UnitRecord) -> Int {
+        BlockMask.indices(blocks).count { ownPiece(for: $0, of: unit) == nil }
+    }
+
+    /// The number of records that use a piece.
+    func referenceCount(of piece: Piece) -> UInt32 { space.units.referenceCount(piece.firstExtent) }
+
+    /// Whether one of these blocks is in a piece that another record uses too.
+    func isShared(blocks: UInt16, of unit: UnitRecord) -> Bool {
+        unit.pieces.contains { $0.blocks & blocks != 0 && referenceCount(of: $0.piece) > 1 }
+    }
+
     // MARK: - References
 
     private func recordAllocation(_ extent: UnitExtent) {
-        if conversion.isMapped(extent) { markPageChanged(of: extent) }
+        if conversion.isMapped(extent) { markMapChanged(at: extent) }
     }
 
     /// Adds a reference to an extent.
     func addReference(_ extent: UnitExtent) throws(StoreError) {
         try space.addReference(to: extent)
-        if conversion.isMapped(extent) { markPageChanged(of: extent) } else { changedSharedExtents.append(extent) }
+        if conversion.isMapped(extent) { markMapChanged(at: extent) } else { changedSharedExtents.append(extent) }
     }
 
     /// Drops a reference to an extent. Dropping the last one frees it.
     func release(_ extent: UnitExtent, _ batch: Batch) throws(StoreError) {
-        let left = try space.dropReference(to: extent)
-        if left == 0 { batch.freed.append(extent) }
-        if conversion.isMapped(extent) {
-            markPageChanged(of: extent)
-        } else if left > 0 {
+        if conversion.isMapped(extent) { markMapChanged(at: extent) }
+        if try space.dropReference(to: extent) == 0 {
+            batch.freed.append(extent)
+        } else if !conversion.isMapped(extent) {
             changedSharedExtents.append(extent)
         }
     }
 
-    /// Drops the references that a unit record holds.
-    func release(_ unit: UnitRecord, _ batch: Batch) throws(StoreError) {
-        try unit.forEachExtent { extent throws(StoreError) in try release(extent, batch) }
+    /// Drops a reference to a piece.
+    func release(_ piece: Piece, _ batch: Batch) throws(StoreError) {
+        try piece.forEachExtent { extent throws(StoreError) in try release(extent, batch) }
+        if let compressed = piece.compressed, referenceCount(of: piece) == 0 { totals.remove(compressed) }
     }
 
-    private func markPageChanged(of extent: UnitExtent) {
-        let page = MapPage.number(of: extent)
-        if changedPages.last != page { changedPages.append(page) }
+    /// Drops the references that a unit record holds.
+    func release(_ unit: UnitRecord, _ batch: Batch) throws(StoreError) {
+        if !unit.isPacked { try release(unit.extent, batch) }
+        for layer in unit.layers { try release(layer.piece, batch) }
+    }
+
+    /// The extent must still have a reference.
+    private func markMapChanged(at extent: UnitExtent) {
+        let isLoose = extent.count == 1 && space.units.looseMask(of: extent.unit) & extent.blocks != 0
+        let key: MapKey = isLoose ? .looseBlocks(unit: extent.unit) : .page(MapPage.number(of: extent))
+        if changedKeys.last != key { changedKeys.append(key) }
     }
 
     /// Writes the references that the transaction has changed.
     @inline(__always)
     func putChangedReferences(_ writer: inout KeyBatchWriter) {
-        if !changedPages.isEmpty || !changedSharedExtents.isEmpty { putReferences(&writer) }
+        if !changedKeys.isEmpty || !changedSharedExtents.isEmpty { putReferences(&writer) }
     }
 
     private func putReferences(_ writer: inout KeyBatchWriter) {
-        if changedPages.count > 1 { changedPages.sort() }
-        for (index, page) in changedPages.enumerated() where index == 0 || changedPages[index - 1] != page {
-            put(page: page, &writer)
+        if changedKeys.count > 1 { changedKeys.sort() }
+        let end = hasFormat7 ? writer.count + StoreLimits.mapBytesPerTransaction(journal: geometry.journalLength) : .max
+        for (index, key) in changedKeys.enumerated() where index == 0 || changedKeys[index - 1] != key {
+            if writer.count < end { put(key, &writer) } else { backlog.postpone(key, &writer) }
         }
-        changedPages.removeAll(keepingCapacity: true)
+        changedKeys.removeAll(keepingCapacity: true)
+        totals.putChanges(&writer)
         guard !changedSharedExtents.isEmpty else { return }
         for extent in Set(changedSharedExtents).sorted(by: { ($0.unit, $0.first) < ($1.unit, $1.first) }) {
             let count = space.units.referenceCount(extent)
@@ -150,6 +227,24 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
         changedSharedExtents.removeAll(keepingCapacity: true)
     }
 
+    /// Writes the next keys of the backlog.
+    func storeBacklog(_ batch: Batch, _ writer: inout KeyBatchWriter) {
+        let end = writer.count + StoreLimits.mapBytesPerTransaction(journal: geometry.journalLength)
+        while writer.count < end, let key = backlog.takeNext(&writer) { put(key, &writer) }
+        backlog.lastLSN = batch.lsn
+    }
+
+    private func put(_ key: MapKey, _ writer: inout KeyBatchWriter) {
+        switch key {
+        case .page(let page): put(page: page, &writer)
+        case .looseBlocks(let unit):
+            guard space.units.looseMask(of: unit) != 0 else { return writer.remove(StoreKeys.looseBlocks(unit)) }
+            writer.put(
+                key: { StoreKeys.writeLooseBlocks(unit, into: &$0) },
+                value: { space.units.encodeLooseBlocks(of: unit, into: &$0) })
+        }
+    }
+
     /// Writes a page of the map as it is now.
     private func put(page: UInt32, _ writer: inout KeyBatchWriter) {
         guard space.units.hasReferences(inPage: page) else { return writer.remove(StoreKeys.page(page)) }
@@ -160,8 +255,14 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
 
     func allowConversion(_ isAllowed: Bool) { conversion.isAllowed = isAllowed }
 
-    /// Records that both superblocks have the new version.
-    func markVersionWritten() { conversion.markVersionWritten() }
+    /// Lets the store take format 7, as soon as format 6 is complete.
+    func requestFormat7() { conversion.wantsFormat7 = true }
+
+    /// Whether records may be packed. A crash can undo the end of the conversion after the version was written.
+    var hasFormat7: Bool { conversion.version == Superblock.newestVersion && conversion.isComplete }
+
+    /// Records that both superblocks have reached this version.
+    func markWritten(version: UInt32) { conversion.markWritten(version: version) }
 
     var pageCount: UInt32 { UInt32((space.units.count + MapPage.units - 1) / MapPage.units) }
 
@@ -329,7 +430,21 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
             try space.claim(extent, references: references)
             if !conversion.isMapped(extent), space.units.referenceCount(extent) == 2 { shared += 1 }
         }
-        if conversion.isComplete {
+        var loose: [UnitExtent] = []
+        let isStale = hasFormat7 ? try metadata.value(StoreKeys.staleMap) != nil : false
+        if hasFormat7 {
+            try metadata.forEach(StoreKeys.totalsTag) { key, value throws(WireError) in
+                try totals.load(key: key, value: value)
+            }
+            try metadata.forEach(StoreKeys.looseTag, removedSingly: true) { key, value throws(WireError) in
+                guard !isStale else { return backlog.add(.looseBlocks(unit: try StoreKeys.decodeNumber32(key))) }
+                try MapPage.forEachExtent(key: key, value: value) { part, references throws(WireError) in
+                    try claim(part, references)
+                    loose.append(part)
+                }
+            }
+        }
+        if conversion.isComplete, !isStale {
             try metadata.forEach(StoreKeys.pageTag, removedSingly: true) { key, value throws(WireError) in
                 try MapPage.forEachExtent(key: key, value: value, claim)
             }
@@ -349,6 +464,9 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
                 throw StoreError(.failed, "metadata store: \(error)")
             }
         }
+        for part in loose { space.markLoose(part) }
+        // The new pages also list the blocks that were loose.
+        if isStale { for page in 0...pageCount { backlog.add(.page(page)) } }
         if !conversion.isComplete { try checkReferenceCountKeys(count: shared) }
     }
 

@@ -12,19 +12,26 @@ import Wire
 /// | 4 | after 254: the number of references |
 /// | 6 | after 255, three masks of blocks (u16): those of parts, those that begin a part, and those that begin a shared one |
 /// | 4 each | then for each shared part its number of references |
+///
+/// Pages leave out loose blocks, because small writes would log a page each. A unit with loose blocks has a key for
+/// them, whose value has the form of the last two rows.
 package enum MapPage {
     static let units = 32
 
     /// The page that has the extent.
     package static func number(of extent: UnitExtent) -> UInt32 { extent.unit / UInt32(units) }
 
-    /// Passes each extent of a stored page to `body`, with its number of references.
+    /// Passes each extent of a page, or each loose block of a unit, to `body`, with its number of references.
     package static func forEachExtent(key: Bytes, value: Bytes, _ body: (UnitExtent, UInt32) throws(WireError) -> Void)
         throws(WireError)
     {
+        var reader = ByteReader(value)
+        guard key[0] == StoreKeys.pageTag else {
+            try forEachPart(of: try StoreKeys.decodeNumber32(key), &reader, body)
+            return try reader.expectEnd()
+        }
         let page = try StoreKeys.decodeNumber32(key)
         guard page <= .max / UInt32(units) else { throw WireError("page \(page) of the map of units") }
-        var reader = ByteReader(value)
         for index in 0..<UInt32(units) where reader.remaining > 0 {
             let unit = page * UInt32(units) + index
             switch try reader.readU8() {

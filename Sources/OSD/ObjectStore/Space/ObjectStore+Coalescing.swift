@@ -44,12 +44,7 @@ extension ObjectStore {
             for block in 0..<StoreLimits.blocksPerUnit where blocks & (1 << UInt16(block)) != 0 {
                 let seed = UnitRecord.seed(object: user.number, block: UnitRecord.blockNumber(move.index, block))
                 let (content, checksum) = (recent.nextJournalBlock(), unit.checksums[block] ^ seed)
-                guard
-                    workingSet.copyFromMemory(
-                        geometry.finalBlock(of: block, in: unit), checksum: checksum, into: content.bytes)
-                else {
-                    return
-                }
+                guard workingSet.copyFromMemory(block, of: unit, seed: seed, into: content.bytes) else { return }
                 copies.append((block, content, checksum))
             }
             copied |= blocks

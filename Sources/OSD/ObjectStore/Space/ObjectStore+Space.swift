@@ -37,7 +37,7 @@ extension ObjectStore {
     }
 
     /// Gives a unit an extent that is not shared and has space for blocks `0 ..< needed`. The blocks outside `keeping`
-    /// are about to be replaced.
+    /// are about to be replaced. A packed unit does not change: it gets a place for each block instead.
     func makeWritable(
         _ unit: inout UnitRecord, of object: CachedObject, _ index: Int, keeping: UInt16, capacity needed: Int,
         _ batch: Batch
@@ -52,8 +52,8 @@ extension ObjectStore {
 
     /// Stores `unit` in the object, and releases the extents in which it no longer has blocks.
     func store(_ unit: inout UnitRecord, in object: CachedObject, _ index: Int, _ batch: Batch) throws(StoreError) {
-        while let empty = unit.removeEmptyExtent() { try allocator.release(empty, batch) }
-        if unit.present == 0 { try allocator.release(unit.extent, batch) }
+        while !unit.layers.isEmpty, let empty = unit.removeEmptyPiece() { try allocator.release(empty, batch) }
+        if unit.present == 0 { try allocator.release(unit, batch) }
         object.setUnit(index, unit.present == 0 ? nil : unit)
     }
 

@@ -80,18 +80,22 @@ final class ResharingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// True if the loaded blocks of both versions verify, and have the same bytes.
     private func isIdenticalUnit(_ index: Int, of version: CachedObject, from older: CachedObject) -> Bool {
-        guard let unit = version.unit(index), let original = older.unit(index) else { return false }
-        let buffer = BlockBuffer(count: 2 * StoreLimits.blockSize, from: buffers)
-        defer { withExtendedLifetime(buffer) {} }
-        return (0..<StoreLimits.blocksPerUnit).allSatisfy { block in
-            guard unit.has(block) else { return true }
-            let checksum = checksum(of: block, in: unit, index, of: version)
-            return workingSet.copyFromMemory(
-                geometry.finalBlock(of: block, in: unit), checksum: checksum, into: buffer.block(0))
-                && workingSet.copyFromMemory(
-                    geometry.finalBlock(of: block, in: original), checksum: checksum, into: buffer.block(1))
-                && memcmp(buffer.base, buffer.base + StoreLimits.blockSize, StoreLimits.blockSize) == 0
+        guard let copy = content(of: index, in: version), let original = content(of: index, in: older) else {
+            return false
         }
+        defer { withExtendedLifetime((copy, original)) {} }
+        return copy.count == original.count && memcmp(copy.base, original.base, copy.count) == 0
+    }
+
+    /// The present blocks of a unit; nil unless all are loaded and verify.
+    private func content(of index: Int, in object: CachedObject) -> BlockBuffer? {
+        guard let unit = object.unit(index) else { return nil }
+        let buffer = BlockBuffer(count: unit.present.nonzeroBitCount * StoreLimits.blockSize, from: buffers)
+        for (slot, block) in BlockMask.indices(unit.present).enumerated() {
+            let seed = object.seed(of: block, inUnit: index)
+            guard workingSet.copyFromMemory(block, of: unit, seed: seed, into: buffer.block(slot)) else { return nil }
+        }
+        return buffer
     }
 }
 

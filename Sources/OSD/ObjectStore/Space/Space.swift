@@ -125,7 +125,12 @@ struct Space {
     mutating func allocate(_ wanted: Int) -> (first: UInt32, count: Int)? { units.allocate(wanted) }
 
     /// Allocates a part of `count` blocks in a unit that small objects share; nil if no such unit has space.
-    mutating func allocatePart(_ count: Int) -> UnitExtent? { units.allocatePart(count) }
+    mutating func allocatePart(_ count: Int, inSparseUnits: Bool = true) -> UnitExtent? {
+        units.allocatePart(count, inSparseUnits: inSparseUnits)
+    }
+
+    /// Declares a part that is in use to be a loose block.
+    mutating func markLoose(_ part: UnitExtent) { units.markLoose(part) }
 
     /// Lets small objects share a unit that was just allocated, and takes a part of it.
     mutating func subdivide(_ unit: UInt32, for count: Int) -> UnitExtent { units.subdivide(unit, for: count) }

@@ -1,7 +1,7 @@
 import Wire
 
-/// The units that small objects share: which of their blocks are in use, and how many references each part has.
-/// `UnitMap` counts each of these units as in use.
+/// The units that small objects and pieces share: which of their blocks are in use, and how many references each part
+/// has. `UnitMap` counts each of these units as in use.
 ///
 /// Allocation is best-fit, which limits fragmentation. A new unit is subdivided only if no
 /// subdivided unit has space.
@@ -14,8 +14,10 @@ package struct SubdividedUnits {
         var dropped: UInt16 = 0
         /// Blocks at which a shared part begins.
         var shared: UInt16 = 0
+        /// Loose blocks, which the stored map lists apart from the other parts.
+        var loose: UInt16 = 0
         /// The unit's index in its list in `byLargestGap`.
-        var index = 0
+        var index: UInt32 = 0
 
         /// The length of the longest run of free blocks.
         var largestGap: Int {
@@ -46,6 +48,10 @@ package struct SubdividedUnits {
     private var byLargestGap = [[UInt32]](repeating: [], count: StoreLimits.blocksPerUnit + 1)
     /// For shared parts, the number of references beyond the first.
     private var extraReferences = NumberTable<UInt32>()
+    /// The unit that was subdivided last.
+    private var newest: UInt32?
+    /// The free blocks of all subdivided units.
+    package private(set) var freeBlocks = 0
 
     package init() {}
 
@@ -66,25 +72,44 @@ package struct SubdividedUnits {
         subdivisions[UInt64(extent.unit)]?.containsPart(extent) ?? false
     }
 
+    /// The blocks of a unit that have references; nil if it is not subdivided.
+    func usedBlocks(of unit: UInt32) -> Int? {
+        subdivisions[UInt64(unit)].map { ($0.used & ~$0.dropped).nonzeroBitCount }
+    }
+
+    /// The mask of a unit's loose blocks that have references.
+    func looseMask(of unit: UInt32) -> UInt16 { subdivisions[UInt64(unit)].map { $0.loose & ~$0.dropped } ?? 0 }
+
+    /// Declares a part that is in use to be a loose block, until it is released.
+    mutating func markLoose(_ part: UnitExtent) { subdivisions[UInt64(part.unit)]?.loose |= part.blocks }
+
     // MARK: - Allocation
 
-    /// Allocates `count` adjacent blocks; nil if no subdivided unit has space for them.
-    package mutating func allocate(_ count: Int) -> UnitExtent? {
+    /// Allocates `count` adjacent blocks; nil if no subdivided unit has space for them. Without `inSparseUnits`, the
+    /// newest unit is the only sparse one that is used.
+    package mutating func allocate(_ count: Int, inSparseUnits: Bool = true) -> UnitExtent? {
         for largestGap in count...StoreLimits.blocksPerUnit {
-            guard let unit = byLargestGap[largestGap].last, let first = subdivisions[UInt64(unit)]?.firstFree(count)
-            else {
-                continue
-            }
-            let extent = UnitExtent(unit: unit, first: first, count: count)
-            return claim(extent) ? extent : nil
+            guard let unit = byLargestGap[largestGap].last,
+                inSparseUnits || usedBlocks(of: unit) ?? 0 > StoreLimits.sparseUnitBlocks
+            else { continue }
+            return allocate(count, in: unit)
         }
-        return nil
+        guard !inSparseUnits, let newest else { return nil }
+        return allocate(count, in: newest)
+    }
+
+    /// Allocates the first `count` adjacent free blocks of a unit.
+    mutating func allocate(_ count: Int, in unit: UInt32) -> UnitExtent? {
+        guard let first = subdivisions[UInt64(unit)]?.firstFree(count) else { return nil }
+        let extent = UnitExtent(unit: unit, first: first, count: count)
+        return claim(extent) ? extent : nil
     }
 
     /// Lets small objects share a unit, which must be free.
     package mutating func subdivide(_ unit: UInt32) {
         precondition(!isSubdivided(unit), "unit \(unit) is divided twice")
         put(Subdivision(), for: unit)
+        newest = unit
     }
 
     /// Claims a given part. False when one of its blocks is in use.
@@ -108,6 +133,7 @@ package struct SubdividedUnits {
         subdivision.used &= ~extent.blocks
         subdivision.starts &= ~extent.blocks
         subdivision.dropped &= ~extent.blocks
+        subdivision.loose &= ~extent.blocks
         guard subdivision.used != 0 else { return true }
         put(subdivision, for: extent.unit)
         return false
@@ -116,17 +142,19 @@ package struct SubdividedUnits {
     private mutating func put(_ subdivision: Subdivision, for unit: UInt32) {
         var subdivision = subdivision
         let largestGap = subdivision.largestGap
-        subdivision.index = byLargestGap[largestGap].count
+        subdivision.index = UInt32(byLargestGap[largestGap].count)
         byLargestGap[largestGap].append(unit)
         subdivisions[UInt64(unit)] = subdivision
+        freeBlocks += (~subdivision.used).nonzeroBitCount
     }
 
     private mutating func remove(_ subdivision: Subdivision, of unit: UInt32) {
         subdivisions.removeValue(for: UInt64(unit))
+        freeBlocks -= (~subdivision.used).nonzeroBitCount
         let largestGap = subdivision.largestGap
         guard let last = byLargestGap[largestGap].popLast(), last != unit else { return }
         // The last unit in the list fills the gap.
-        byLargestGap[largestGap][subdivision.index] = last
+        byLargestGap[largestGap][Int(subdivision.index)] = last
         subdivisions[UInt64(last)]?.index = subdivision.index
     }
 
@@ -167,13 +195,14 @@ package struct SubdividedUnits {
         return UnitExtent(unit: unit, first: first, count: ends.trailingZeroBitCount + 1)
     }
 
-    /// Encodes the referenced parts of a subdivided unit, in the format of `MapPage`.
-    func encode(_ unit: UInt32, into writer: inout ByteWriter) {
+    /// Encodes either the referenced loose blocks of a subdivided unit or its other parts, in the format of `MapPage`.
+    func encode(_ unit: UInt32, loose: Bool, into writer: inout ByteWriter) {
         let subdivision = subdivisions[UInt64(unit)] ?? Subdivision()
-        writer.writeU16(subdivision.used & ~subdivision.dropped)
-        writer.writeU16(subdivision.starts & ~subdivision.dropped)
-        writer.writeU16(subdivision.shared)
-        var shared = subdivision.shared
+        let listed = (loose ? subdivision.loose : ~subdivision.loose) & ~subdivision.dropped
+        var shared = subdivision.shared & listed
+        writer.writeU16(subdivision.used & listed)
+        writer.writeU16(subdivision.starts & listed)
+        writer.writeU16(shared)
         while shared != 0 {
             let extent = Self.part(
                 of: unit, at: shared.trailingZeroBitCount, used: subdivision.used, starts: subdivision.starts)

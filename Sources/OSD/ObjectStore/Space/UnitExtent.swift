@@ -8,6 +8,9 @@ package struct UnitExtent: Hashable, CustomStringConvertible {
     package var first: UInt8 = 0
     package var count = UInt8(StoreLimits.blocksPerUnit)
 
+    /// The own extent of a packed record. It has no blocks.
+    static var absent: UnitExtent { UnitExtent(unit: .max, first: 0, count: 0) }
+
     /// A whole unit.
     package init(unit: UInt32) { self.unit = unit }
 

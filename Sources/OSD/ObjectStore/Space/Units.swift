@@ -38,13 +38,28 @@ struct Units {
     }
 
     /// Allocates a part of `count` blocks in a unit that small objects share; nil if no such unit has space.
-    mutating func allocatePart(_ count: Int) -> UnitExtent? { subdivided.allocate(count) }
+    mutating func allocatePart(_ count: Int, inSparseUnits: Bool) -> UnitExtent? {
+        subdivided.allocate(count, inSparseUnits: inSparseUnits)
+    }
+
+    mutating func markLoose(_ part: UnitExtent) { subdivided.markLoose(part) }
+
+    /// The mask of a unit's loose blocks that have references.
+    func looseMask(of unit: UInt32) -> UInt16 { subdivided.looseMask(of: unit) }
+
+    /// The blocks that have references, in a unit that is in use.
+    func usedBlocks(of unit: UInt32) -> Int { subdivided.usedBlocks(of: unit) ?? StoreLimits.blocksPerUnit }
+
+    /// The free blocks of all subdivided units.
+    var freePartBlocks: Int { subdivided.freeBlocks }
 
     /// Lets small objects share a unit that was just allocated, and takes a part of it.
     mutating func subdivide(_ unit: UInt32, for count: Int) -> UnitExtent {
         subdivided.subdivide(unit)
         counts[Int(unit)] = Self.subdividedMark
-        guard let found = subdivided.allocate(count) else { preconditionFailure("a whole unit has no \(count) blocks") }
+        guard let found = subdivided.allocate(count, in: unit) else {
+            preconditionFailure("a whole unit has no \(count) blocks")
+        }
         return found
     }
 
@@ -134,8 +149,12 @@ struct Units {
             let count = counts[unit]
             writer.writeU8(count)
             if count == Self.largeCountMark { writer.writeU32(largeCounts[UInt64(unit)] ?? 0) }
-            if count == Self.subdividedMark { subdivided.encode(UInt32(unit), into: &writer) }
+            if count == Self.subdividedMark { subdivided.encode(UInt32(unit), loose: false, into: &writer) }
         }
+    }
+
+    func encodeLooseBlocks(of unit: UInt32, into writer: inout ByteWriter) {
+        subdivided.encode(unit, loose: true, into: &writer)
     }
 
     // MARK: Hole-sized ranges

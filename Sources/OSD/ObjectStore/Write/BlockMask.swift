@@ -13,6 +13,22 @@ enum BlockMask {
         mask(start / StoreLimits.blockSize, (end + StoreLimits.blockSize - 1) / StoreLimits.blockSize)
     }
 
+    /// The numbers of the blocks in a mask, in order.
+    @inline(__always)
+    static func indices(_ mask: UInt16) -> Indices { Indices(rest: mask) }
+
+    struct Indices: Sequence, IteratorProtocol {
+        fileprivate var rest: UInt16
+
+        mutating func next() -> Int? {
+            defer { rest &= rest &- 1 }
+            return rest == 0 ? nil : rest.trailingZeroBitCount
+        }
+    }
+
+    /// How many blocks of the mask come before this one.
+    static func rank(of block: Int, in mask: UInt16) -> Int { (mask & ~(UInt16.max << UInt16(block))).nonzeroBitCount }
+
     private static func mask(_ first: Int, _ end: Int) -> UInt16 {
         guard first < end else { return 0 }
         return UInt16(truncatingIfNeeded: (UInt32(1) << UInt32(end)) - (UInt32(1) << UInt32(first)))

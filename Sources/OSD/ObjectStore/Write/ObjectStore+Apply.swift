@@ -130,10 +130,11 @@ extension ObjectStore {
         return object
     }
 
-    /// Adds the keys of all records and units that the transaction has changed.
+    /// Adds the keys of all records and units that the transaction has changed, and begins its last direct write.
     func putChangedRecords(_ writer: inout KeyBatchWriter) {
         workingSet.putChangedRecords(&writer)
         allocator.putChangedReferences(&writer)
+        if !directWrite.isEmpty, let batch = journal.currentBatch { beginDirectWrite(batch) }
     }
 
     func remove(_ id: ObjectID, _ batch: Batch, _ writer: inout KeyBatchWriter) throws(StoreError) {
@@ -341,8 +342,14 @@ extension ObjectStore {
         }
         let plain = Checksum.crc32c(UnsafeRawBufferPointer(target))
         // A block whose old content failed its checksum stays unreadable, because the rest of it is unknown.
-        unit.markWritten(block, checksum: isIntact ? plain ^ seed : ~(plain ^ seed))
-        journalBlock(reference, checksum: plain, at: geometry.firstBlock(of: unit.extent) + UInt64(block), batch)
+        let checksum = isIntact ? plain ^ seed : ~(plain ^ seed)
+        if unit.isPacked {
+            try makeWritable(block, of: &unit)
+            unit.checksums[block] = checksum
+        } else {
+            unit.markWritten(block, checksum: checksum)
+        }
+        journalBlock(reference, checksum: plain, at: geometry.finalBlock(of: block, in: unit), batch)
     }
 
     /// Records `content` as the newest data of the block at `finalBlock`.

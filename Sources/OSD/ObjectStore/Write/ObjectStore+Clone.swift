@@ -50,16 +50,11 @@ extension ObjectStore {
         try workingSet.loadUnits(of: copy)
         let end = min(record.size, offset + length)
         guard offset < end else { return }
-        let from = Source(number: record.number, size: record.size, units: (0..<source.unitCount).map(source.unit))
+        let from = CloneSource(number: record.number, size: record.size, units: (0..<source.unitCount).map(source.unit))
         let unitSize = UInt64(StoreLimits.unitSize)
         // When an object is cloned onto itself, a unit may be freed before it is copied.
-        var held: [UnitExtent] = []
-        if source === copy {
-            for index in Int(offset / unitSize)...Int((end - 1) / unitSize) {
-                from.unit(index)?.forEachExtent { held.append($0) }
-            }
-        }
-        for extent in held { try allocator.addReference(extent) }
+        let held = source === copy ? (Int(offset / unitSize)...Int((end - 1) / unitSize)).compactMap(from.unit) : []
+        for unit in held { try unit.forEachExtent(allocator.addReference) }
         let last = at + (end - offset)
         precondition(last <= StorageLimits.objectSize, "\(id) \(offset)..<\(end) to \(target) at \(at)")
         var next = at
@@ -69,23 +64,15 @@ extension ObjectStore {
             try cloneUnit(from, at: offset + (next - at), count: Int(stop - next), to: copy, index, at: next, batch)
             next = stop
         }
-        for extent in held { try allocator.release(extent, batch) }
+        for unit in held { try allocator.release(unit, batch) }
         if last > copy.record?.size ?? 0 { copy.record?.size = last }
-    }
-
-    /// The source of a range clone, in its state before the operation.
-    private struct Source {
-        var number: UInt64
-        var size: UInt64
-        var units: [UnitRecord?]
-
-        func unit(_ index: Int) -> UnitRecord? { index < units.count ? units[index] : nil }
     }
 
     /// Clones the part of the range that falls into one unit of `copy`. The unit is shared if that part is the whole
     /// content of both the source and the target unit. Otherwise the data is copied.
     private func cloneUnit(
-        _ source: Source, at from: UInt64, count: Int, to copy: CachedObject, _ index: Int, at: UInt64, _ batch: Batch
+        _ source: CloneSource, at from: UInt64, count: Int, to copy: CachedObject, _ index: Int, at: UInt64,
+        _ batch: Batch
     ) throws(StoreError) {
         let unitSize = UInt64(StoreLimits.unitSize)
         let owner = copy.number
@@ -109,7 +96,7 @@ extension ObjectStore {
             content.damaged = try workingSet.copy(content.present, of: before, owner: owner, index, into: buffer)
             (buffer.base + start).initializeMemory(as: UInt8.self, repeating: 0, count: count)
         }
-        try copyRange(source, from: from, count: count, to: start, of: buffer, &content)
+        try source.copyRange(from: from, count: count, to: start, of: buffer, &content, workingSet, buffers)
         if content.present == 0 {
             if let before = copy.unit(index) {
                 try allocator.release(before, batch)
@@ -120,42 +107,7 @@ extension ObjectStore {
         }
     }
 
-    /// Copies bytes of the source to `start` of `buffer`, and records which of its blocks get any.
-    private func copyRange(
-        _ source: Source, from: UInt64, count: Int, to start: Int, of buffer: BlockBuffer, _ content: inout UnitContent
-    ) throws(StoreError) {
-        let unitSize = UInt64(StoreLimits.unitSize), blockSize = StoreLimits.blockSize
-        let piece = BlockBuffer(count: StoreLimits.unitSize, from: buffers)
-        var at = from
-        while at < from + UInt64(count) {
-            let index = Int(at / unitSize)
-            let stop = min(from + UInt64(count), UInt64(index + 1) * unitSize)
-            let within = Int(at % unitSize)
-            let target = start + Int(at - from)
-            if let unit = source.unit(index) {
-                let wanted = unit.present & BlockMask.touched(by: within, within + Int(stop - at))
-                let damaged = try workingSet.copy(wanted, of: unit, owner: source.number, index, into: piece)
-                for block in 0..<StoreLimits.blocksPerUnit where wanted & (1 << UInt16(block)) != 0 {
-                    let first = max(within, block * blockSize)
-                    let end = min(within + Int(stop - at), (block + 1) * blockSize)
-                    let targetOffset = target + (first - within)
-                    (buffer.base + targetOffset).copyMemory(from: piece.base + first, byteCount: end - first)
-                    let touched = BlockMask.touched(by: targetOffset, targetOffset + end - first)
-                    content.present |= touched
-                    if damaged & (1 << UInt16(block)) != 0 { content.damaged |= touched }
-                }
-            }
-            at = stop
-        }
-    }
-
     // MARK: - Units
-
-    /// Which blocks of a unit hold data, and which of these do not verify.
-    struct UnitContent {
-        var present: UInt16 = 0
-        var damaged: UInt16 = 0
-    }
 
     /// Shares a unit with another object, and returns that object's record for it.
     func share(_ unit: UnitRecord, of owner: UInt64, _ index: Int, with other: UInt64, _ otherIndex: Int)
