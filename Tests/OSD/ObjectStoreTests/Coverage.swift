@@ -36,6 +36,8 @@ struct Coverage {
         counters.layers += more.layers
         counters.coalescedUnits += more.coalescedUnits
         counters.smallExtents += more.smallExtents
+        counters.compressedPieces += more.compressedPieces
+        counters.looseBlocks += more.looseBlocks
         counters.holes += more.holes
         counters.corruptBlocks += more.corruptBlocks
     }

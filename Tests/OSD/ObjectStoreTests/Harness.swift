@@ -42,6 +42,8 @@ struct Harness {
     var converts = false
     /// Whether checkpoints take so long that the journal fills.
     var hasSlowKeys = false
+    /// The settings that each opened store gets.
+    private var compression: (policies: [PoolID: CompressionPolicy], delay: Int)?
 
     private struct PendingRead {
         var object: ObjectID
@@ -78,6 +80,27 @@ struct Harness {
             cluster: UniqueID(high: 1, low: 2), osd: OSDID(3), store: UniqueID(high: 4, low: seed))
         try SimulatedStore.format(device, identity: identity, options: options)
         store = try SimulatedStore.open(device, keys, options: options)
+    }
+
+    /// Sets the policy of pool 1, also for later starts.
+    mutating func compress(_ policy: CompressionPolicy?, delay: Int = 0) {
+        compression = (policy.map { [PoolID(1): $0] } ?? [:], delay)
+        applyCompression()
+    }
+
+    private func applyCompression() {
+        if let compression { store.setCompression(compression.policies, delaySeconds: compression.delay) }
+    }
+
+    /// Lets seconds pass until nothing is left to rewrite.
+    mutating func settleRewriting() throws {
+        for _ in 0..<1000 {
+            applyCompression()
+            store.secondPassed()
+            try settle()
+            if !store.isRewriting { return }
+        }
+        throw Failure("rewriting does not end: \(store.compressionUsage), \(store.counters)")
     }
 
     mutating func drain() throws {
@@ -243,6 +266,7 @@ struct Harness {
             end()
         }
         store = try SimulatedStore.open(device, keys, options: options)
+        applyCompression()
         try expectJournal(until: journalEnd)
         try compare()
     }
@@ -256,6 +280,7 @@ struct Harness {
         try check.run(readingData: true) { _ in }
         (reads, loading, loaded) = ([:], [:], [])
         store = try SimulatedStore.open(device, keys, options: options)
+        applyCompression()
         return found
     }
 

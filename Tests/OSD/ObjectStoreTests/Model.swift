@@ -115,6 +115,8 @@ struct Workload {
     var largestObject = 400 << 10
     /// Writes only whole units, which go to new space. On a small disk, each write reuses space that was just freed.
     var wholeUnits = false
+    /// Whether data shrinks to about a half.
+    var isCompressible = false
     /// Many operations write to one head, clone it, and remove the clones, as snapshots do.
     var hasVersions = false {
         didSet { if hasVersions { objects += Self.versions } }
@@ -143,12 +145,15 @@ struct Workload {
 
     mutating func bytes(_ count: Int) -> Bytes {
         var word = generator.next()
-        return Bytes(count: count) { target in
+        return Bytes(count: count) { [isCompressible] target in
             var at = 0
             while at < count {
                 word = word &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
                 memcpy(target.baseAddress! + at, &word, min(8, count - at))
                 at += 8
+                guard isCompressible, at < count, word >> 58 == 0 else { continue }
+                memset(target.baseAddress! + at, 0x20, min(512, count - at))
+                at += 512
             }
         }
     }
