@@ -9,4 +9,6 @@ public enum StoreNeed: Sendable {
     case write(ObjectID, offset: UInt64, length: UInt64)
     /// Everything that these operations read when they are applied, except omaps.
     case operations([Transaction.Operation])
+    /// The compressed form of the data that recovery is about to write with these operations, if their pool compresses.
+    case recovery([Transaction.Operation])
 }

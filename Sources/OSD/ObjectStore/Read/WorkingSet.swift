@@ -223,6 +223,8 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
             return prefetchEdgeUnits(of: change, in: object, load)
         case .operations(let operations):
             return try checkOrPrefetch(operations, load)
+        case .recovery:
+            return true
         }
     }
 
