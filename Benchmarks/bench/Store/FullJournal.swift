@@ -28,6 +28,7 @@ enum FullJournal {
         }
         func flush(tag: IOTag) {}
         func grow(to size: UInt64, tag: IOTag) { device.grow(to: size, tag: tag) }
+        func compute(_ work: @escaping @Sendable () -> Void, tag: IOTag) { device.compute(work, tag: tag) }
         func submit() throws(DeviceError) { try device.submit() }
         func poll(_ completions: inout [IOCompletion]) { device.poll(&completions) }
         func readNow(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(DeviceError) {

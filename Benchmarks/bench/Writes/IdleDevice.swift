@@ -43,6 +43,11 @@ final class IdleDevice: BlockDevice {
     func punch(at offset: UInt64, count: Int, tag: IOTag) { done.append(IOCompletion(tag: tag, result: 0)) }
     func fill(at offset: UInt64, count: Int, tag: IOTag) { done.append(IOCompletion(tag: tag, result: 0)) }
 
+    func compute(_ work: @escaping @Sendable () -> Void, tag: IOTag) {
+        work()
+        done.append(IOCompletion(tag: tag, result: 0))
+    }
+
     func submit() {}
 
     func poll(_ completions: inout [IOCompletion]) {

@@ -56,6 +56,10 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     let reader: DataReader<Device>
     let coalescing: CoalescingPlanner<Device, Keys>
     let resharing: ResharingPlanner<Device, Keys>
+    let estimator: SpaceEstimator<Device, Keys>
+    let rewriter: Rewriter<Device, Keys>
+    let throttle: WriteThrottle<Device, Keys>
+    let recoveryCompressor: RecoveryCompressor<Device>
     var journal: Journal
     var deviceTracker = DeviceTracker()
     var readProbe = ReadProbe()
@@ -114,6 +118,12 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         coalescing = CoalescingPlanner(
             geometry: geometry, metadata: metadata, allocator: allocator, workingSet: workingSet)
         resharing = ResharingPlanner(geometry: geometry, buffers: buffers, workingSet: workingSet)
+        estimator = SpaceEstimator(allocator: allocator, workingSet: workingSet)
+        rewriter = Rewriter(
+            device: device, geometry: geometry, metadata: metadata, allocator: allocator, workingSet: workingSet,
+            options: options)
+        throttle = WriteThrottle(allocator: allocator, estimator: estimator, rewriter: rewriter)
+        recoveryCompressor = RecoveryCompressor(device: device)
     }
 
     /// Completes `open`: finds the units in use, the holes and the damaged objects.
@@ -122,6 +132,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         // The journal may still hold blocks of extents that replay has freed.
         writeback.discard { !allocator.isInUse(block: $0) }
         try allocator.loadHoles()
+        try rewriter.loadPools()
         damage = try DamageReport(device: device, geometry: geometry, metadata: metadata) { writeback.location(of: $0) }
     }
 
@@ -143,6 +154,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         allocator.addCounters(to: &all)
         workingSet.addCounters(to: &all)
         reader.addCounters(to: &all)
+        rewriter.addCounters(to: &all)
+        all.delayedWrites = throttle.delayedWrites
         return all
     }
 
@@ -228,8 +241,11 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         workingSet.releaseFinished()
     }
 
-    /// True when everything submitted is committed and no read is in flight.
-    public var isIdle: Bool { journal.isIdle && reader.isIdle && workingSet.loads.isIdle }
+    /// True when everything submitted is committed and no read, load or compression is in progress.
+    public var isIdle: Bool {
+        journal.isIdle && reader.isIdle && workingSet.loads.isIdle && !rewriter.isCompressing && throttle.isIdle
+            && recoveryCompressor.isIdle
+    }
 
     /// Requests a checkpoint of everything submitted so far, so that a restart has none of it to replay.
     /// `isCheckpointing` tells when it is done.
@@ -256,6 +272,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     public func secondPassed() {
         let isQuiet = journal.secondPassed(directBytes: ownCounters.directBytes, superblock)
         secondsSinceRead += 1
+        rewriter.secondPassed()
+        recoveryCompressor.secondPassed()
         logEpoch()
         if isQuiet {
             requestCommitPoint()
@@ -320,6 +338,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         advanceConversion()
         advanceCoalescing()
         advanceResharing()
+        if rewriter.isActive { advanceRewriting() }
         // A transaction that has failed half-way must not be written.
         guard stopReason == nil else { return }
         if journal.isBatchDue { closeBatch() }
@@ -333,6 +352,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         advanceCheckpoint()
         writeback.startRound(before: writebackLimit, head: journal.head.offset)
         releaseFreed()
+        if !throttle.isIdle { throttle.release(committedLSN: journal.committedLSN, into: &completions) }
         punchHoles()
         allocator.preallocateIfDue()
         zeroNextJournalPiece()
@@ -368,6 +388,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         case .fill, .fillFlush: removeKeys(ofHoles: allocator.completeFill(tag, completion.result))
         case .prepare: journal.endZeroFill()
         case .probe: readProbe.complete()
+        case .rewrite: rewriter.completeCompression()
+        case .recovery: completions.append(.loaded(recoveryCompressor.complete(tag.number)))
         case .writebackRead:
             do throws(StoreError) {
                 try writeback.completeRead(Int(tag.number), completion.result)

@@ -46,6 +46,16 @@ public struct StoreCounters: Hashable, Sendable {
     /// Blocks that a read found in the cache.
     public var cachedBlocks: UInt64 = 0
 
+    /// Units that the rewriter has moved, and those of them that left a sparse unit.
+    public var rewrittenUnits: UInt64 = 0
+    public var emptiedUnits: UInt64 = 0
+    /// Units that did not shrink enough, and units that changed while they were being compressed.
+    public var rejectedUnits: UInt64 = 0
+    public var abandonedRewrites: UInt64 = 0
+    /// Units that recovery wrote in compressed form.
+    public var precompressedUnits: UInt64 = 0
+    /// Times a write waited for the rewriter.
+    public var delayedWrites: UInt64 = 0
     /// Pieces of 1 MiB that were returned to the file system.
     public var holes: UInt64 = 0
     /// Pieces of 1 MiB that the file system failed to punch.

@@ -45,6 +45,8 @@ public struct StoreOptions: Sendable {
     public var cachedUnits = 256 << 10
     /// Objects kept in memory.
     public var cachedObjects = 16 << 10
+    /// Objects with units to compress that are listed in memory.
+    public var rewriteBacklogObjects = 64 << 10
     /// Journal writes in flight at a time; twice as many if they have large direct writes.
     public var batchesInFlight = 2
     /// Bytes of recently read data that are kept in memory, from reads of at most 64 KiB. Longer reads always use the

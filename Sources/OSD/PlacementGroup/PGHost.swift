@@ -47,6 +47,10 @@ public protocol PGStore: AnyObject {
     /// True if the store has enough space for this change now. Committing a change that does not fit stops the store.
     func hasSpace(for transaction: Transaction) -> Bool
     func hasSpace(for change: Overwrite) -> Bool
+    /// True if the pool has compression switched on.
+    func compresses(_ pool: PoolID) -> Bool
+    /// Like `hasSpace`, for a client's write on the primary. Overwrites of compressed data have a lower limit there.
+    func admits(_ transaction: Transaction) -> Bool
 
     /// Hands a transaction to the store. When it is durable, the PG's `committed()` is called: once for each call of
     /// this method, in order.

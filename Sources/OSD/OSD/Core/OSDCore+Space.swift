@@ -15,6 +15,8 @@ extension OSDCore {
 
     public func hasSpace(for change: Overwrite) -> Bool { environment.store.hasSpace(for: change) }
 
+    public func admits(_ transaction: Transaction) -> Bool { environment.store.admits(transaction) }
+
     public func spaceNeeded(toWrite ranges: [Range<UInt64>], of object: ObjectID) -> Int {
         readOrStop { () throws(StoreError) in try environment.store.spaceNeeded(toWrite: ranges, of: object) } ?? 0
     }

@@ -486,6 +486,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         result.images = environment.imageUse
         result.classes = classes.loaded
         result.conversion = environment.store.conversionState
+        result.compression = environment.store.compressionUsage
         (result.wallSeconds, result.repairs) = (environment.wallNanoseconds / 1_000_000_000, repairs)
         addPerformance(to: &result)
         return result

@@ -25,6 +25,8 @@ struct OSDSettings {
     let repairsAutomatically: Bool?
     /// Bytes of memory; nil for the default.
     let memoryTarget: UInt64?
+    /// See `DaemonOption.compressionDelay`.
+    let coldSeconds: Int
 
     init(_ settings: DaemonSettings = DaemonSettings()) {
         maxBackfills = Int(settings.number(.fills))
@@ -38,6 +40,14 @@ struct OSDSettings {
         scrubHours = ScrubHours(settings)
         repairsAutomatically = settings.given(.autoRepair).map { $0 == "true" }
         memoryTarget = settings.size(.memoryTarget).flatMap { $0 == 0 ? nil : $0 }
+        coldSeconds = Int(settings.number(.compressionDelay))
+    }
+
+    /// The memory target. By default it is enough to cache the records of all data on the disk, while leaving half of
+    /// the host's memory to other programs, but never less than `typicalMemory`.
+    func memory(forData bytes: UInt64, hostShare: UInt64) -> UInt64 {
+        let wanted = OSDLimits.typicalMemory + bytes / OSDLimits.dataPerByteOfMemory
+        return memoryTarget ?? max(OSDLimits.typicalMemory, min(wanted, hostShare / 2))
     }
 }
 

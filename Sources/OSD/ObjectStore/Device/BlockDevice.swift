@@ -119,6 +119,8 @@ public protocol BlockDevice: AnyObject {
     /// not change.
     func fill(at offset: UInt64, count: Int, tag: IOTag)
 
+    /// Runs a computation off the event loop. It completes like any other operation, and never fails.
+    func compute(_ work: @escaping @Sendable () -> Void, tag: IOTag)
     /// Submits the queued operations.
     func submit() throws(DeviceError)
     /// Appends the completions of finished operations.

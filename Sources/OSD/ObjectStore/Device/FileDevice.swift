@@ -38,6 +38,8 @@ public final class FileDevice: BlockDevice {
     private var ready: [IOCompletion] = []
     private var growing: Growth?
     private var meter = DeviceMeter()
+    /// Nil until the first computation.
+    private var workers: WorkerThreads<(work: @Sendable () -> Void, tag: IOTag), IOTag>?
 
     /// A growth in progress.
     private struct Growth {
@@ -51,6 +53,7 @@ public final class FileDevice: BlockDevice {
 
     private static let entries: UInt32 = 256
     private static let reapLimit = 256
+    private static let workerLimit = 2
     /// Writes that `writeNow` has in flight at a time.
     private static let writesNowInFlight = 64
 
@@ -107,6 +110,7 @@ public final class FileDevice: BlockDevice {
     }
 
     deinit {
+        workers?.end()
         switch engine {
         case .ring(let ring): nacre_ring_destroy(ring)
         case .threads(let threads): threads.end()
@@ -271,6 +275,18 @@ public final class FileDevice: BlockDevice {
         }
     }
 
+    /// Starts a computation on a worker thread.
+    public func compute(_ work: @escaping @Sendable () -> Void, tag: IOTag) {
+        if workers == nil {
+            workers = WorkerThreads(limit: Self.workerLimit, eventDescriptor: eventDescriptor) {
+                $0.work()
+                return $0.tag
+            }
+        }
+        workers?.queue((work, tag))
+        workers?.submit()
+    }
+
     /// Submits all queued operations in one system call. Makes no call if nothing is queued.
     public func submit() throws(DeviceError) {
         guard case .ring(let ring) = engine else {
@@ -287,6 +303,7 @@ public final class FileDevice: BlockDevice {
     public func poll(_ completions: inout [IOCompletion]) {
         completions.append(contentsOf: ready)
         ready.removeAll(keepingCapacity: true)
+        workers?.reap { completions.append(IOCompletion(tag: $0, result: 0)) }
         switch engine {
         case .threads(let threads): threads.reap { recordCompletion(tag: $0.tag, result: $0.result, &completions) }
         case .ring(let ring):

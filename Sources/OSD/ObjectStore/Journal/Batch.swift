@@ -96,7 +96,7 @@ struct Queue<Element> {
 /// A device tag has the kind in its highest byte, and a number in the others.
 enum TagKind: UInt8 {
     case journal = 1, direct, writeback, read, flush, superblock, grow, writebackRead, prepare, load, punch, fill,
-        fillFlush, probe
+        fillFlush, probe, rewrite, recovery
 }
 
 extension IOTag {

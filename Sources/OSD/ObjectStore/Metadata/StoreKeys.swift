@@ -16,6 +16,9 @@ import Wire
 /// | `L` number of a journal segment (u64) | its blocks that are not at their final location: `DeferredBlocks` |
 /// | `D` number of a block in the file (u64) | nothing: its newest content is lost |
 /// | `C` number of a block in the file (u64) | nothing: the file was truncated there |
+/// | `P` pool | format 7: the algorithm (u8) and ratio (u32) for which all objects were listed, or nothing; see `RewriteQueue` |
+/// | `W` as `O`, for a head | format 7: nothing: the rewriter has to examine the object |
+/// | `T` as `O`, for a head | format 7: fingerprints (u64) of data that did not compress; see `RewriteJob` |
 /// | `S` | `Binding`: the store that these keys belong to |
 /// | `E` | the newest epoch that the owner has known (u32), its checksum (u32), and from level 11 on its level (u8) |
 /// | `G` pool, seed, key | value of a PG |
@@ -36,6 +39,9 @@ package enum StoreKeys {
     static let segmentTag = UInt8(ascii: "L")
     static let lostTag = UInt8(ascii: "D")
     static let truncationTag = UInt8(ascii: "C")
+    static let policyTag = UInt8(ascii: "P")
+    static let rewriteTag = UInt8(ascii: "W")
+    static let rejectionsTag = UInt8(ascii: "T")
     static let bindingTag = UInt8(ascii: "S")
     static let binding = Bytes([bindingTag])
     static let epochTag = UInt8(ascii: "E")
@@ -43,7 +49,7 @@ package enum StoreKeys {
     /// The first bytes of all kinds of keys.
     package static let tags = [
         bindingTag, epochTag, holeTag, segmentTag, lostTag, truncationTag, objectTag, unitTag, omapTag, referencesTag,
-        pgTag, pageTag, coalescingTag, conversionTag,
+        pgTag, pageTag, coalescingTag, conversionTag, policyTag, rewriteTag, rejectionsTag,
     ]
 
     private static func makeKey(_ tag: UInt8, _ capacity: Int, _ body: (inout ByteWriter) -> Void) -> Bytes {
@@ -174,8 +180,18 @@ package enum StoreKeys {
     }
 
     /// Builds the key from the object key of the removed version. `objectID` decodes both kinds.
-    static func coalescingJob(_ object: Bytes) -> Bytes {
-        makeKey(coalescingTag, object.count) { $0.writeRaw(object[1..<object.count]) }
+    static func coalescingJob(_ object: Bytes) -> Bytes { retagged(object, as: coalescingTag) }
+
+    static func rewrite(_ head: ObjectID) -> Bytes { retagged(object(head), as: rewriteTag) }
+
+    static func rejections(_ head: ObjectID) -> Bytes { retagged(object(head), as: rejectionsTag) }
+
+    static func retagged(_ key: Bytes, as tag: UInt8) -> Bytes {
+        makeKey(tag, key.count) { $0.writeRaw(key[1..<key.count]) }
+    }
+
+    static func policy(_ pool: PoolID) -> Bytes {
+        makeKey(policyTag, 9) { $0.writeU64(UInt64(bitPattern: pool.rawValue).byteSwapped) }
     }
 
     static func hole(_ hole: UInt32) -> Bytes {

@@ -9,6 +9,7 @@ final class Load {
         case read(ReadOperation)
         case coalescing
         case resharing
+        case rewriting
     }
 
     let purpose: Purpose

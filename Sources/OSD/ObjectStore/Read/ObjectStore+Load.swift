@@ -16,7 +16,10 @@ extension ObjectStore {
     public func load(_ need: StoreNeed, token: UInt64) -> Bool {
         guard stopReason == nil else { return true }
         do throws(StoreError) {
-            return try workingSet.checkOrPrefetch(need, nil) ? true : try startLoad(Load(.owner(need, token: token)))
+            if try !workingSet.checkOrPrefetch(need, nil), try !startLoad(Load(.owner(need, token: token))) {
+                return false
+            }
+            return !rewriter.isActive || prepareWrite(need, token: token)
         } catch {
             stop(error)
             return true
@@ -41,6 +44,8 @@ extension ObjectStore {
             try runCoalescingStep(with: load)
         case .resharing:
             try runResharingStep(with: load)
+        case .rewriting:
+            try rewriter.planStep(with: load)
         }
         return load.outstanding == 0
     }
@@ -59,7 +64,7 @@ extension ObjectStore {
         case .read(let read):
             startRead(read)
             workingSet.release(load)
-        case .coalescing, .resharing:
+        case .coalescing, .resharing, .rewriting:
             workingSet.release(load)
         }
     }

@@ -12,6 +12,7 @@ extension ObjectStore {
         // Reads must not wait behind journal preparation, which makes slow disks take ten times as long to answer.
         journal.yieldToRead()
         secondsSinceRead = 0
+        rewriter.recordRead(bytes: length)
         startRead(ReadOperation(object: object, offset: offset, length: length, token: token))
     }
 

@@ -163,6 +163,9 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     @inline(__always)
     func recordChange(of object: CachedObject) { objects.recordChange(of: object) }
 
+    /// The objects that the current transaction changes.
+    var changedObjects: [CachedObject] { objects.changed }
+
     /// Writes the keys of all object and unit records that the transaction has changed.
     func putChangedRecords(_ writer: inout KeyBatchWriter) {
         for object in objects.changed {

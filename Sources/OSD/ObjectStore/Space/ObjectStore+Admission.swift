@@ -29,91 +29,45 @@ extension ObjectStore {
 
     /// The new space that writing these ranges needs: one unit for each touched unit that is missing or shared.
     public func spaceNeeded(toWrite ranges: [Range<UInt64>], of id: ObjectID) throws(StoreError) -> Int {
-        var units = 0
-        for range in ranges {
-            let object = try workingSet.loadObject(id, offset: range.lowerBound, length: UInt64(range.count))
-            units += unitsNeeded(object, from: Int(range.lowerBound), to: Int(range.upperBound), inPlace: true)
-        }
-        return units * StoreLimits.unitSize
+        try estimator.growth(ofWriting: ranges, to: id)
     }
 
-    /// Whether enough units are free for the transaction, if it is submitted next. It may use all reserves.
+    /// Whether enough units are free for the transaction, if it is submitted next. It may use all reserves, except that
+    /// new data leaves a few units to the rewriter.
     public func hasSpace(for transaction: Transaction) -> Bool {
-        guard allocator.space.units.free < StoreLimits.safeFreeUnits else { return true }
+        allocator.space.units.free >= StoreLimits.safeFreeUnits || fits(transaction, leaving: rewriter.reservedUnits)
+    }
+
+    /// Whether a primary may order the transaction. Its overwrites of compressed data end before the last reserve, so
+    /// that replicas which are as full can still follow.
+    public func admits(_ transaction: Transaction) -> Bool {
+        hasSpace(for: transaction)
+            && (!rewriter.isActive || throttle.takesOverwrites || !estimator.growsPackedUnits(transaction.operations))
+    }
+
+    private func fits(_ transaction: Transaction, leaving units: Int) -> Bool {
         let (bytes, pieces) = transaction.spaceNeeded
-        let needed = UInt64(bytes + pieces * 2 * StoreLimits.unitSize)
-        return allocator.space.freeBytes >= needed || growUntilFree(needed)
-            || allocator.space.freeBytes >= minBytesNeeded(of: transaction)
+        let reserve = bytes > 0 ? UInt64(units * StoreLimits.unitSize) : 0
+        let needed = UInt64(bytes + pieces * 2 * StoreLimits.unitSize) + reserve
+        if allocator.space.freeBytes >= needed || growUntilFree(needed) { return true }
+        let inPlace = shouldOverwriteUnitsInPlace(transaction)
+        let least = estimator.minBytesNeeded(of: transaction.operations, inPlace: inPlace)
+        return least == 0 || allocator.space.freeBytes >= least + reserve
     }
 
     @inline(__always)
     public func hasSpace(for change: Overwrite) -> Bool {
         // An overwrite touches two units at most.
-        allocator.space.units.free >= 2 || hasSpace(for: change.transaction)
+        allocator.space.units.free >= 2 + rewriter.reservedUnits || hasSpace(for: change.transaction)
     }
 
     /// Rejects a transaction that could run out of units, before any of it is applied or logged.
     func requireSpace(for transaction: Transaction) throws(StoreError) {
-        guard !hasSpace(for: transaction) else { return }
+        guard allocator.space.units.free < StoreLimits.safeFreeUnits, !fits(transaction, leaving: 0) else { return }
         throw StoreError(
             .noSpace,
             "no space left: \(transaction.spaceNeeded.bytes) bytes were to be stored and \(allocator.space.freeBytes) are free; "
                 + "nothing of it was logged. Add OSDs or free space on the file system, and start this one again")
-    }
-
-    /// Bytes of the units that a transaction needs if it overwrites parts of unshared units in place.
-    private func minBytesNeeded(of transaction: Transaction) -> UInt64 {
-        let inPlace = shouldOverwriteUnitsInPlace(transaction)
-        var units = 0
-        // Objects whose units the transaction itself has shared, or may have freed. Freed units come back only later.
-        var (cloned, emptied): ([ObjectID], [ObjectID]) = ([], [])
-        for operation in transaction.operations {
-            switch operation {
-            case .clone(let id, let target):
-                cloned += [id, target]
-            case .remove(let id):
-                emptied.append(id)
-            case .write(let id, let offset, let data):
-                let isOwn = !cloned.contains(id) && !emptied.contains(id)
-                let own = isOwn ? try? workingSet.loadObject(id, offset: offset, length: UInt64(data.count)) : nil
-                units += unitsNeeded(own, from: Int(offset), to: Int(offset) + data.count, inPlace: inPlace)
-            case .zero(let id, let offset, let length):
-                let edges = [Int(offset), Int(offset + length)]
-                units += countSharedEdges(id, edges, isCloned: cloned.contains(id))
-                emptied.append(id)
-            case .truncate(let id, let size):
-                units += countSharedEdges(id, [Int(size)], isCloned: cloned.contains(id))
-                if size < (try? stat(id)) ?? 0 { emptied.append(id) }
-            case .cloneRange(_, _, _, let length, _):
-                units += Int(length) / StoreLimits.unitSize + 2
-            default: break
-            }
-        }
-        return UInt64(units * StoreLimits.unitSize)
-    }
-
-    private func unitsNeeded(_ object: CachedObject?, from start: Int, to end: Int, inPlace: Bool) -> Int {
-        let unitSize = StoreLimits.unitSize
-        guard start < end else { return 0 }
-        var count = 0
-        for index in start / unitSize...(end - 1) / unitSize {
-            let isWhole = start <= index * unitSize && end >= (index + 1) * unitSize
-            let blocks = (min(end - index * unitSize, unitSize) + StoreLimits.blockSize - 1) / StoreLimits.blockSize
-            let isOwn = object.map { allocator.hasOwnExtent($0, index, for: blocks) } ?? false
-            if !isOwn || (isWhole && !inPlace) { count += 1 }
-        }
-        return count
-    }
-
-    /// How many of these offsets are within a block of a shared unit.
-    private func countSharedEdges(_ id: ObjectID, _ edges: [Int], isCloned: Bool) -> Int {
-        edges.count { edge in
-            guard edge % StoreLimits.blockSize != 0 else { return false }
-            guard !isCloned, let object = try? workingSet.loadObject(id, offset: UInt64(edge), length: 1) else {
-                return isCloned
-            }
-            return object.unit(edge / StoreLimits.unitSize).map { allocator.space.units.isShared($0.extent) } ?? false
-        }
     }
 
     /// Waits for growth until `needed` bytes are free; false when others have taken the space.

@@ -131,7 +131,8 @@ extension ObjectStore {
     }
 
     /// Adds the keys of all records and units that the transaction has changed.
-    func putChangedRecords(_ writer: inout KeyBatchWriter) {
+    func putChangedRecords(_ writer: inout KeyBatchWriter, isRewrite: Bool = false) {
+        if rewriter.isActive, !isRewrite { rewriter.recordChanges(&writer) }
         workingSet.putChangedRecords(&writer)
         allocator.putChangedReferences(&writer)
     }
@@ -151,6 +152,7 @@ extension ObjectStore {
         // Coalesce even if this version shares nothing: recovery may have put it between two versions that do.
         if allocator.conversion.hasNewVersion, id.snap != .head { coalescing.schedule(after: object, &writer) }
         coalescing.restartJobIfAffected(id)
+        rewriter.recordRemoval(of: object, units: indices, &writer)
         if indices.count > StoreLimits.keysRemovedSingly {
             // One transaction may remove thousands of large objects, and one record must hold it.
             writer.removeRange(StoreKeys.unit(record.number, 0), StoreKeys.unit(record.number, .max))
@@ -229,7 +231,11 @@ extension ObjectStore {
             if isOverwritingUnits, whole > 0 {
                 whole = allocator.hasOwnExtent(object, at / unitSize, for: StoreLimits.blocksPerUnit) ? 0 : 1
             }
-            if whole > 0 {
+            if whole > 0, recoveryCompressor.hasUnits(of: object.id) {
+                let unit = data[done..<done + unitSize], index = at / unitSize
+                if try !writePrepared(unit, to: object, index, batch) { try writeUnits(object, index, unit, batch) }
+                done += unitSize
+            } else if whole > 0 {
                 try writeUnits(object, at / unitSize, data[done..<done + whole * unitSize], batch)
                 done += whole * unitSize
             } else {

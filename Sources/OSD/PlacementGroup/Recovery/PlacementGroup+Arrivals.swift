@@ -148,7 +148,19 @@ extension PlacementGroup {
         var steps: [Transaction.Operation] = part.attributes.filter { $0.name != ObjectInfo.attribute }.map {
             .setAttribute(object, name: $0.name, value: $0.value)
         }
-        steps += part.pieces.map { piece in
+        steps += part.dataOperations
+        if !part.omap.isEmpty { steps.append(.setOmap(object, entries: part.omap)) }
+        guard part.isLast else { return steps }
+        return steps + [
+            .truncate(object, size: part.size), .setAttribute(object, name: ObjectInfo.attribute, value: description),
+        ]
+    }
+}
+
+extension ObjectPart {
+    /// The operations that store the pieces.
+    var dataOperations: [Transaction.Operation] {
+        pieces.map { piece in
             switch piece {
             case .data(let offset, let data): .write(object, offset: offset, data: data)
             case .zeros(let range):
@@ -156,10 +168,5 @@ extension PlacementGroup {
             case .hole(let range): .zero(object, offset: range.lowerBound, length: UInt64(range.count))
             }
         }
-        if !part.omap.isEmpty { steps.append(.setOmap(object, entries: part.omap)) }
-        guard part.isLast else { return steps }
-        return steps + [
-            .truncate(object, size: part.size), .setAttribute(object, name: ObjectInfo.attribute, value: description),
-        ]
     }
 }

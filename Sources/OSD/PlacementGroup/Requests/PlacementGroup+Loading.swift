@@ -115,6 +115,8 @@ extension PlacementGroup {
             ensureLoaded(
                 .write(write.change.object, offset: write.change.offset, length: UInt64(write.change.data.count)),
                 for: .backlog)
+        case .push(let part) where host.compresses(id.pool):
+            ensureLoaded(.recovery(part.dataOperations), for: .backlog)
         default: true
         }
     }

@@ -265,7 +265,7 @@ extension PlacementGroup {
 
 extension OperationRequest {
     /// Whether the request may make small changes when OSDs are full.
-    fileprivate var triesWhenFull: Bool {
+    var triesWhenFull: Bool {
         steps.contains(.tryWhenFull) && metadataSize + contentSize <= OperationLimits.sizeWhenFull
     }
 

@@ -47,7 +47,9 @@ extension PlacementGroup {
         var operations = operations
         widenWrite(of: request, in: &operations)
         let transaction = Transaction(operations)
-        guard request.id == .none || host.hasSpace(for: transaction) else { return refuseForSpace(request, client) }
+        guard
+            request.id == .none || host.admits(transaction) || request.triesWhenFull && host.hasSpace(for: transaction)
+        else { return refuseForSpace(request, client) }
         let version = nextVersion(after: earlier.count)
         var earlier = earlier
         var entry = LogEntry(

@@ -126,6 +126,7 @@ public final class ShardHolder<Host: ShardHolderHost> {
         // Writing less than an allocation unit may copy the rest of it from the source, so load that too.
         let inherited = put.source.map { Self.chunkOperations(of: put, to: $0.stored) } ?? []
         guard loadIfNeeded(.operations(operations + inherited)) else { return false }
+        if put.purpose == .rebuild || put.purpose == .move, !loadIfNeeded(.recovery(operations)) { return false }
         let exists = host.size(of: target) != nil
         // Shards are immutable. If the shard already exists, this request is a duplicate.
         if exists, put.purpose == .write || put.purpose == .reclaim {

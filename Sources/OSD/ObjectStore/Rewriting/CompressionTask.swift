@@ -1,0 +1,32 @@
+import Synchronization
+import Wire
+
+/// An algorithm, and the most blocks that its result may take.
+struct CompressionGoal {
+    var algorithm: CompressionAlgorithm
+    var maxBlocks: Int
+}
+
+/// Blocks of one unit that another thread compresses.
+final class CompressionTask: Sendable {
+    /// The blocks of the mask, without gaps.
+    let plain: Bytes
+    let blocks: UInt16
+    let goal: CompressionGoal?
+    private let output = Mutex<CompressedBlocks?>(nil)
+
+    init(_ plain: Bytes, blocks: UInt16, goal: CompressionGoal?) {
+        (self.plain, self.blocks, self.goal) = (plain, blocks, goal)
+    }
+
+    /// Nil before `run`, and if the goal was missed.
+    var result: CompressedBlocks? { output.withLock { $0 } }
+
+    func run() {
+        guard let goal else { return }
+        let result = plain.withUnsafeBytes {
+            CompressedBlocks($0, blocks: blocks, algorithm: goal.algorithm, maxBlocks: goal.maxBlocks)
+        }
+        output.withLock { $0 = result }
+    }
+}

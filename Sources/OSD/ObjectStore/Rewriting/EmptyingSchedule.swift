@@ -1,0 +1,20 @@
+/// Decides when sparse units are emptied. Nothing maps a unit to its objects, so a pass has to list all of them.
+///
+/// A pass begins when the gaps in divided units have grown, or the last pass has closed an eighth of them. So gaps that
+/// cannot be closed cause no further pass.
+struct EmptyingSchedule {
+    /// The free blocks in divided units when the current pass began.
+    private var gapsAtStart: Int?
+    private var acceptedGaps = 0
+
+    var isActive: Bool { gapsAtStart != nil }
+
+    func isDue(gaps: Int, limit: Int) -> Bool { gaps - acceptedGaps >= limit }
+
+    /// Call this when all listed objects have been examined. Returns true if a pass begins.
+    mutating func advance(gaps: Int, limit: Int) -> Bool {
+        acceptedGaps = gapsAtStart.map { gaps <= $0 - $0 / 8 ? 0 : gaps } ?? min(acceptedGaps, gaps)
+        gapsAtStart = isDue(gaps: gaps, limit: limit) ? gaps : nil
+        return isActive
+    }
+}

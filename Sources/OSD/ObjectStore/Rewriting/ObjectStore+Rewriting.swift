@@ -1,0 +1,79 @@
+import KeyValueStore
+import Storage
+import Wire
+
+/// Applies the steps of `Rewriter`.
+extension ObjectStore {
+    /// Sets the pools that compress, and for how long a unit must be unchanged first. No unit is rewritten before the
+    /// first call.
+    public func setCompression(_ policies: [PoolID: CompressionPolicy], delaySeconds: Int) {
+        rewriter.configure(policies, delaySeconds: delaySeconds)
+    }
+
+    public func compresses(_ pool: PoolID) -> Bool { rewriter.policies?[pool] != nil }
+
+    /// What is saved and what is left to do, for each pool that has a policy or compressed data.
+    public var compressionUsage: [PoolID: CompressionUsage] { rewriter.usage(commitPoint: journal.durableCommitPoint) }
+
+    /// True while any unit has yet to be examined, cold or not.
+    public var isRewriting: Bool { rewriter.hasWork || compressionUsage.values.contains { $0.pendingBytes > 0 } }
+
+    /// Runs the next steps, once the previous ones are committed.
+    func advanceRewriting() {
+        guard stopReason == nil, rewriter.lastLSN <= journal.committedLSN else { return }
+        let isUrgent = throttle.isRewritingUrgent
+        do throws(StoreError) {
+            if rewriter.hasRewrites { try applyRewrites() }
+            for _ in 0..<RewriteLimits.stepsPerTurn {
+                guard rewriter.isStepDue(isUrgent: isUrgent) else { break }
+                var writer = KeyBatchWriter(capacity: 256)
+                let needsLoad = try rewriter.beginStep(isUrgent: isUrgent, &writer)
+                if writer.count > 0 {
+                    let batch = journal.currentOrNewBatch(nextObject: nextObject)
+                    metadata.append(writer.finish(), to: batch)
+                    rewriter.recordLogged(in: batch)
+                    closeBatchIfFull()
+                }
+                if needsLoad { _ = try startLoad(Load(.rewriting)) }
+            }
+        } catch {
+            stop(error)
+        }
+        // Freed space returns only when the commit point covers it.
+        if isUrgent, journal.isIdle, journal.durableCommitPoint < rewriter.lastLSN { requestCommitPoint() }
+    }
+
+    private func applyRewrites() throws(StoreError) {
+        try logKeyChanges { (batch, writer: inout KeyBatchWriter) throws(StoreError) in
+            try rewriter.applyRewrites { group, task throws(StoreError) in
+                if let result = task.result { return try relocate(group.index, of: group.users, to: result, batch) }
+                try task.plain.withUnsafeBytes { plain throws(StoreError) in
+                    try relocate(group.index, of: group.users, toPlain: plain, blocks: group.blocks, batch)
+                }
+            }
+            putChangedRecords(&writer, isRewrite: true)
+            rewriter.recordLogged(in: batch)
+        }
+        closeBatchIfFull()
+    }
+
+    /// False if a write must wait for space, or for its compressed form. `.loaded` then ends the wait.
+    func prepareWrite(_ need: StoreNeed, token: UInt64) -> Bool {
+        guard !throttle.delay(need, token: token, committedLSN: journal.committedLSN) else { return false }
+        guard case .recovery(let operations) = need, let object = operations.last?.object,
+            let policy = rewriter.policy(of: object)
+        else { return true }
+        return recoveryCompressor.prepare(operations, of: object, policy: policy, token: token)
+    }
+
+    /// Writes a whole unit in compressed form, if that was prepared for it.
+    func writePrepared(_ data: Bytes, to object: CachedObject, _ index: Int, _ batch: Batch) throws(StoreError) -> Bool
+    {
+        guard let result = recoveryCompressor.take(data, index, of: object.id), rewriter.tracks(object.id) else {
+            return false
+        }
+        try write(result, to: object, index, batch)
+        ownCounters.precompressedUnits += 1
+        return true
+    }
+}

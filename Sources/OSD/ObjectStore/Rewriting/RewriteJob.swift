@@ -1,0 +1,147 @@
+import KeyValueStore
+import Storage
+import Wire
+
+/// A group with its verified data.
+struct Rewrite {
+    let group: RewriteGroup
+    let task: CompressionTask
+    let movesPlain: Bool
+    /// True if the group has to leave a sparse unit.
+    let empties: Bool
+}
+
+/// Examines the due units of all versions of one object, step by step.
+///
+/// It skips units that have changed since it began, and groups with a block that does not verify. A repair is a change,
+/// so both are examined again. The fingerprints of groups that did not compress are stored, so that snapshots and
+/// restarts cause no new attempt.
+final class RewriteJob<Device: BlockDevice, Keys: KeyValueStore> {
+    private typealias Candidate = (group: RewriteGroup, goal: CompressionGoal?, movesPlain: Bool, empties: Bool)
+
+    let entry: RewriteBacklog.Entry
+    private let allocator: ExtentAllocator<Device, Keys>
+    private let workingSet: WorkingSet<Device, Keys>
+    private let versions: [ObjectID]
+    /// The most versions whose records fit into one transaction.
+    private let maxUsers: Int
+    /// The next group to examine; nil after the last.
+    private var cursor: (index: Int, oldest: Int)? = (0, 0)
+    private var storedRejections: Set<UInt64> = []
+    private var rejections: Set<UInt64> = []
+
+    init(
+        _ entry: RewriteBacklog.Entry, geometry: StoreGeometry, metadata: MetadataView<Keys>,
+        allocator: ExtentAllocator<Device, Keys>, workingSet: WorkingSet<Device, Keys>
+    ) throws(StoreError) {
+        (self.entry, self.allocator, self.workingSet) = (entry, allocator, workingSet)
+        maxUsers = StoreLimits.largestTransaction(journal: geometry.journalLength) / RewriteLimits.bytesPerRecord
+        versions = try metadata.listVersions(of: entry.head)
+        var reader = ByteReader(try metadata.value(StoreKeys.rejections(entry.head)) ?? .empty)
+        while reader.remaining > 0, let fingerprint = try? reader.readU64() { storedRejections.insert(fingerprint) }
+    }
+
+    var isDone: Bool { cursor == nil }
+
+    private func covers(_ index: Int) -> Bool { entry.taken & ~entry.changed & UnitMask(unit: index) != 0 }
+
+    /// True if the group has neither changed nor gained a user since it was read.
+    func isCurrent(_ group: RewriteGroup) -> Bool {
+        covers(group.index) && group.pieces.allSatisfy { allocator.referenceCount(of: $0.piece) == $0.references }
+    }
+
+    func reject(_ group: RewriteGroup, goal: CompressionGoal) { rejections.insert(group.fingerprint(for: goal)) }
+
+    func putRejections(_ writer: inout KeyBatchWriter) {
+        let all = versions.isEmpty ? [] : rejections.union(storedRejections.filter { !covers(Int($0 % 64)) })
+        guard all != storedRejections else { return }
+        let key = StoreKeys.rejections(entry.head)
+        guard !all.isEmpty else { return writer.remove(key) }
+        let kept = all.sorted().prefix(RewriteLimits.rejections)
+        writer.put(key, Bytes.encoding(capacity: 8 * kept.count) { for value in kept { $0.writeU64(value) } })
+    }
+
+    /// The next groups to rewrite; nil if the load must complete first.
+    func nextStep(policy: CompressionPolicy?, isEmptying: Bool, _ load: Load) throws(StoreError) -> [Rewrite]? {
+        var objects: [CachedObject] = []
+        for id in versions {
+            if let found = try workingSet.checkOrPrefetch(id, units: CachedObject.allUnits, load) {
+                objects.append(found)
+            }
+        }
+        guard load.outstanding == 0 else { return nil }
+        var next = cursor
+        let chosen = choose(among: objects, from: &next) { candidate($0, policy: policy, isEmptying: isEmptying) }
+        for candidate in chosen { prefetch(candidate.group, load) }
+        guard load.outstanding == 0 else { return nil }
+        cursor = next
+        return chosen.compactMap { group, goal, movesPlain, empties in
+            guard let plain = read(group) else { return nil }
+            let task = CompressionTask(plain, blocks: group.blocks, goal: goal)
+            return Rewrite(group: group, task: task, movesPlain: movesPlain, empties: empties)
+        }
+    }
+
+    private func choose(
+        among objects: [CachedObject], from cursor: inout (index: Int, oldest: Int)?,
+        _ examine: (RewriteGroup) -> Candidate?
+    ) -> [Candidate] {
+        guard let start = cursor else { return [] }
+        var chosen: [Candidate] = []
+        var records = 0, users = 0
+        for index in start.index..<objects.reduce(start.index, { max($0, $1.unitCount) }) where covers(index) {
+            cursor = (index, 0)
+            guard records < RewriteLimits.recordsPerStep else { return chosen }
+            records += objects.count
+            for group in RewriteGroup.all(at: index, of: objects, references: allocator.referenceCount(of:)) {
+                guard (index, group.oldest) >= start, group.users.count <= maxUsers, let candidate = examine(group)
+                else { continue }
+                cursor = (index, group.oldest)
+                users += group.users.count
+                guard chosen.count < RewriteLimits.groupsPerStep, users <= maxUsers else { return chosen }
+                chosen.append(candidate)
+            }
+        }
+        cursor = nil
+        return chosen
+    }
+
+    private func candidate(_ group: RewriteGroup, policy: CompressionPolicy?, isEmptying: Bool) -> Candidate? {
+        let empties = isEmptying && group.isPacked && group.pieces.contains { isInSparseUnit($0.piece) }
+        var goal = group.goal(under: policy, mustMove: empties)
+        if !storedRejections.isEmpty, let known = goal.map(group.fingerprint), storedRejections.contains(known) {
+            rejections.insert(known)
+            goal = nil
+        }
+        let movesPlain = group.movesPlain(under: policy, mustMove: empties)
+        return goal != nil || movesPlain ? (group, goal, movesPlain, empties) : nil
+    }
+
+    private func isInSparseUnit(_ piece: Piece) -> Bool {
+        var least = StoreLimits.blocksPerUnit
+        piece.forEachExtent { least = min(least, allocator.space.units.usedBlocks(of: $0.unit)) }
+        return least <= StoreLimits.sparseUnitBlocks
+    }
+
+    private func prefetch(_ group: RewriteGroup, _ load: Load) {
+        var left = group.blocks
+        for (object, blocks) in group.users where blocks & left != 0 {
+            guard let unit = object.unit(group.index) else { continue }
+            _ = workingSet.checkOrPrefetch(blocks: blocks & left, of: unit, load)
+            left &= ~blocks
+        }
+    }
+
+    /// The group's loaded blocks; nil if one of them does not verify.
+    private func read(_ group: RewriteGroup) -> Bytes? {
+        let size = StoreLimits.blockSize
+        var isIntact = true
+        let plain = Bytes(count: group.blocks.nonzeroBitCount * size) { bytes in
+            for (position, source) in group.sources.enumerated() where isIntact {
+                let target = UnsafeMutableRawBufferPointer(rebasing: bytes[position * size..<(position + 1) * size])
+                isIntact = workingSet.copyFromMemory(source.block, of: source.unit, seed: source.seed, into: target)
+            }
+        }
+        return isIntact ? plain : nil
+    }
+}

@@ -1,0 +1,41 @@
+/// The limits of background compression.
+enum RewriteLimits {
+    /// Steps per turn, and the most groups in a step.
+    static let stepsPerTurn = 8
+    static let groupsPerStep = 16
+    /// A step examines no further unit after this many unit records.
+    static let recordsPerStep = 1024
+    /// An upper bound on the bytes that a relocation logs for each version.
+    static let bytesPerRecord = 1280
+    /// Keys that a scan reads at a time, and their bytes. Scans pause while `readyObjects` wait.
+    static let keysPerScan = 64
+    static let bytesPerScan = 16 << 10
+    static let readyObjects = 1024
+    /// The most rejected groups that are remembered for an object.
+    static let rejections = 2048
+
+    /// The work that a second allows: `workTimesRequests` divided by its requests, but at least `minWorkPerSecond`.
+    /// A step counts as 1, and each of its groups as `workPerGroup`. A request counts once for each `bytesPerRequest`.
+    static let workTimesRequests = 256_000
+    static let minWorkPerSecond = 64
+    static let workPerGroup = 4
+    static let bytesPerRequest = 16 << 10
+
+    /// Sparse units are emptied when gaps have grown by the compressed blocks divided by this, and by `minGapBlocks`.
+    static let gapDivisor = 32
+    static let gapDivisorWhenFull = 128
+    static let minGapBlocks = 64
+
+    /// Free units that writes leave to the rewriter. It needs new space before it can free any.
+    static let reservedUnits = 4
+    /// Space is short from this many bytes below the limit for clients.
+    static let shortageMarginBytes: UInt64 = 16 << 20
+    /// While space is short, the rewriter must examine this many units for each one written, because it frees only a
+    /// part of each. Writes wait when it is `allowedLag` units behind.
+    static let examinedPerWrittenUnit = 2
+    static let allowedLag = 64
+    /// After this many steps in a row that compressed in vain, no write waits for the rewriter to free space.
+    static let stepsWithoutGain = 64
+    /// Seconds for which data that was compressed for recovery waits for its transaction.
+    static let recoverySeconds = 10
+}

@@ -1,0 +1,19 @@
+/// Makes the rewriter yield: the more requests the store serves, the less work a second allows.
+struct RewritePace {
+    private var requests = 0
+    private var previousRequests = 0
+    private var work = 0
+
+    var allowsWork: Bool {
+        work < RewriteLimits.minWorkPerSecond
+            || work * max(requests, previousRequests) < RewriteLimits.workTimesRequests
+    }
+
+    mutating func recordRequest(bytes: Int) {
+        requests += 1 + min(max(0, bytes), StoreLimits.largestDirectWrite) / RewriteLimits.bytesPerRequest
+    }
+
+    mutating func recordStep(groups: Int) { work += 1 + groups * RewriteLimits.workPerGroup }
+
+    mutating func secondPassed() { (previousRequests, requests, work) = (requests, 0, 0) }
+}

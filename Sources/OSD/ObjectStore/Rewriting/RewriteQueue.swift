@@ -1,0 +1,165 @@
+import KeyValueStore
+import Storage
+import Wire
+
+/// The rewriter's work, which survives restarts. It tracks the pools that have a policy or compressed data.
+///
+/// An object has a key from its first change until all of its units are examined. The backlog holds a bounded number of
+/// these objects, and a scan of the keys finds the others. All objects of a pool are listed only for a new policy, and
+/// to empty sparse units.
+final class RewriteQueue<Keys: KeyValueStore> {
+    private struct TrackedPool {
+        /// The encoded policy for which the objects have been listed, or are being listed.
+        var policy: Bytes
+        var isPolicyNew = false
+        /// The keys that are left to scan: those of objects, and those of their work.
+        var objects: [Range<Bytes>] = []
+        var work: [Range<Bytes>] = []
+        /// True if the backlog may lack an object that the current scan of the work will not find.
+        var hasOverflowed = false
+
+        var isBacklogPartial: Bool { hasOverflowed || !work.isEmpty }
+        var needsScan: Bool { isBacklogPartial || !objects.isEmpty }
+    }
+
+    private let metadata: MetadataView<Keys>
+    private let capacity: Int
+    private var pools: [PoolID: TrackedPool] = [:]
+    private(set) var backlog = RewriteBacklog()
+
+    init(metadata: MetadataView<Keys>, capacity: Int) { (self.metadata, self.capacity) = (metadata, capacity) }
+
+    var trackedPools: [PoolID] { pools.keys.sorted() }
+    var needsScan: Bool { pools.values.contains { $0.needsScan } }
+    var isScanDue: Bool { needsScan && backlog.readyCount < RewriteLimits.readyObjects && backlog.count < 2 * capacity }
+
+    func tracks(_ pool: PoolID) -> Bool { pools[pool] != nil }
+    func needsScan(_ pool: PoolID) -> Bool { pools[pool]?.needsScan == true }
+
+    /// True until all objects of the pool have been listed for this policy.
+    func isListing(_ pool: PoolID, for policy: CompressionPolicy) -> Bool {
+        pools[pool].map { $0.isPolicyNew || $0.policy != Self.encoded(policy) } ?? true
+    }
+
+    func setDelay(seconds: Int) { backlog.delaySeconds = seconds }
+    func secondPassed() { backlog.secondPassed() }
+
+    // MARK: Pools
+
+    func loadPools() throws(StoreError) {
+        try metadata.forEach(StoreKeys.policyTag, removedSingly: true) { key, value throws(WireError) in
+            let pool = PoolID(Int64(bitPattern: try StoreKeys.decodeNumber64(key)))
+            pools[pool] = TrackedPool(policy: value.compacted(), hasOverflowed: true)
+        }
+    }
+
+    func track(_ pool: PoolID, policy: CompressionPolicy?, _ writer: inout KeyBatchWriter) {
+        let encoded = policy.map(Self.encoded) ?? .empty
+        guard pools[pool]?.policy != encoded else { return }
+        var state = pools[pool] ?? TrackedPool(policy: encoded)
+        (state.policy, state.isPolicyNew) = (encoded, policy != nil)
+        state.objects = policy == nil ? [] : Self.ranges(StoreKeys.objectTag, of: pool)
+        pools[pool] = state
+        writer.put(StoreKeys.policy(pool), .empty)
+    }
+
+    /// Drops all work and keys of a pool. No job may be in progress.
+    func forget(_ pool: PoolID, _ writer: inout KeyBatchWriter) {
+        pools[pool] = nil
+        backlog.removeAll(of: pool)
+        writer.remove(StoreKeys.policy(pool))
+        for range in Self.ranges(StoreKeys.rewriteTag, of: pool) + Self.ranges(StoreKeys.rejectionsTag, of: pool) {
+            writer.removeRange(range.lowerBound, range.upperBound)
+        }
+    }
+
+    func listAllObjects() {
+        for pool in trackedPools { pools[pool]?.objects = Self.ranges(StoreKeys.objectTag, of: pool) }
+    }
+
+    private static func encoded(_ policy: CompressionPolicy) -> Bytes {
+        .encoding(capacity: 5) { writer in
+            writer.writeU8(policy.algorithm.rawValue)
+            writer.writeU32(policy.requiredMillionths)
+        }
+    }
+
+    private static func ranges(_ tag: UInt8, of pool: PoolID) -> [Range<Bytes>] {
+        [pool, pool.shardPool].map { pool in
+            let (lower, upper) = StoreKeys.bounds(ObjectRange(pool: pool, seed: 0, bits: 0))
+            return StoreKeys.retagged(lower, as: tag)..<StoreKeys.retagged(upper, as: tag)
+        }
+    }
+
+    // MARK: Objects
+
+    /// Records that a transaction changes or removes these units, which are loaded.
+    func recordChange(of object: CachedObject, units: [Int], isWrite: Bool, _ writer: inout KeyBatchWriter) {
+        guard !units.isEmpty else { return }
+        let head = object.id.head, size = object.record?.size ?? 0
+        var entry = backlog.find(head)
+        if entry == nil {
+            let isSingleBlock = size <= StoreLimits.blockSize && units == [0] && object.unit(0)?.isPacked == false
+            guard tracks(head.owningPool), !isSingleBlock else { return }
+            if backlog.count < capacity { entry = add(head) } else { pools[head.owningPool]?.hasOverflowed = true }
+            writer.put(StoreKeys.rewrite(head), .empty)
+        }
+        if let entry { backlog.mark(UnitMask(units: units), of: entry, size: size, isWrite: isWrite) }
+    }
+
+    private func add(_ head: ObjectID) -> RewriteBacklog.Entry {
+        let entry = backlog.add(head)
+        // The object may already have a key, which does not say what has changed.
+        if pools[head.owningPool]?.isBacklogPartial == true {
+            backlog.mark(.max, of: entry, size: UInt64(StoreLimits.unitSize), isWrite: false)
+        }
+        return entry
+    }
+
+    func take(isUrgent: Bool) -> RewriteBacklog.Entry? { backlog.take(isUrgent: isUrgent) }
+
+    func finish(_ entry: RewriteBacklog.Entry, _ writer: inout KeyBatchWriter) {
+        if backlog.finish(entry) { writer.remove(StoreKeys.rewrite(entry.head)) }
+    }
+
+    // MARK: Scans
+
+    /// Adds the objects of the next few keys to the backlog.
+    func scan(_ writer: inout KeyBatchWriter) throws(StoreError) {
+        guard let pool = trackedPools.first(where: { needsScan($0) }), var state = pools[pool] else { return }
+        if state.objects.isEmpty {
+            if state.work.isEmpty {
+                (state.work, state.hasOverflowed) = (Self.ranges(StoreKeys.rewriteTag, of: pool), false)
+            }
+            try readPage(of: &state.work) { head, _ in if backlog.find(head) == nil { _ = add(head) } }
+        } else {
+            try readPage(of: &state.objects) { head, record throws(WireError) in
+                let size = try ObjectRecord.size(in: record)
+                guard size > StoreLimits.blockSize else { return }
+                let units = UnitMask(units: CachedObject.unitIndices(offset: 0, length: size))
+                backlog.mark(units, of: backlog.find(head) ?? add(head), size: size, isWrite: false)
+                writer.put(StoreKeys.rewrite(head), .empty)
+            }
+            if state.objects.isEmpty {
+                state.isPolicyNew = false
+                writer.put(StoreKeys.policy(pool), state.policy)
+            }
+        }
+        pools[pool] = state
+    }
+
+    private func readPage(of ranges: inout [Range<Bytes>], _ body: (ObjectID, Bytes) throws(WireError) -> Void)
+        throws(StoreError)
+    {
+        let range = ranges.removeLast()
+        let page = try metadata.entries(
+            from: range.lowerBound, to: range.upperBound, prefix: 0, limit: RewriteLimits.keysPerScan,
+            bytes: RewriteLimits.bytesPerScan)
+        if let last = page.last { ranges.append(Bytes(last.key.array + [0])..<range.upperBound) }
+        do throws(WireError) {
+            for entry in page { try body(try StoreKeys.objectID(entry.key).head, entry.value) }
+        } catch {
+            throw StoreError(.failed, "metadata store: \(error)")
+        }
+    }
+}

@@ -1,0 +1,224 @@
+import DequeModule
+import KeyValueStore
+import Storage
+import Wire
+
+/// Compresses cold units, rewrites those that have changed, and empties sparse ones. The owner applies each rewrite.
+///
+/// One step is in progress at a time. It loads and verifies a few groups, has another thread compress them, and
+/// relocates those that have not changed meanwhile. The owner must report every change of a unit, except for these
+/// relocations: checksums never decide that data is unchanged.
+final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
+    private enum Phase { case idle, loading, compressing, applying }
+
+    private unowned let device: Device
+    private let geometry: StoreGeometry
+    private let metadata: MetadataView<Keys>
+    private let allocator: ExtentAllocator<Device, Keys>
+    private let workingSet: WorkingSet<Device, Keys>
+    private let queue: RewriteQueue<Keys>
+    /// False while no pool has a policy or compressed data.
+    private(set) var isActive = false
+    /// Nil until the owner sets them. Changes are recorded even then, but no work is done.
+    private(set) var policies: [PoolID: CompressionPolicy]?
+    private var mustUpdatePools = false
+    private var job: RewriteJob<Device, Keys>?
+    private var phase = Phase.idle
+    /// The rest of the current step. The users of its groups are pinned.
+    private var rewrites = Deque<Rewrite>()
+    private var pace = RewritePace()
+    private var emptying = EmptyingSchedule()
+    private var stepsWithoutGain = 0
+    /// The last record with changes of the rewriter.
+    private(set) var lastLSN: UInt64 = 0
+    private var counts = StoreCounters()
+
+    init(
+        device: Device, geometry: StoreGeometry, metadata: MetadataView<Keys>,
+        allocator: ExtentAllocator<Device, Keys>, workingSet: WorkingSet<Device, Keys>, options: StoreOptions
+    ) {
+        self.device = device
+        (self.geometry, self.metadata, self.allocator, self.workingSet) = (geometry, metadata, allocator, workingSet)
+        queue = RewriteQueue(metadata: metadata, capacity: options.rewriteBacklogObjects)
+    }
+
+    func loadPools() throws(StoreError) {
+        if allocator.hasFormat7 { try queue.loadPools() }
+        isActive = !queue.trackedPools.isEmpty
+    }
+
+    func addCounters(to counters: inout StoreCounters) {
+        counters.rewrittenUnits += counts.rewrittenUnits
+        counters.rejectedUnits += counts.rejectedUnits
+        counters.emptiedUnits += counts.emptiedUnits
+        counters.abandonedRewrites += counts.abandonedRewrites
+    }
+
+    // MARK: State
+
+    var isCompressing: Bool { phase == .compressing }
+    var hasWork: Bool { queue.backlog.count > 0 || queue.needsScan || hasGapsToClose }
+    var isWorking: Bool { queue.backlog.count > 0 && canWork }
+    var examinedUnits: Int { queue.backlog.examinedUnits }
+    var mayFreeSpace: Bool { stepsWithoutGain < RewriteLimits.stepsWithoutGain && canWork && hasWork }
+    /// The free units that writes must leave.
+    var reservedUnits: Int { isActive ? RewriteLimits.reservedUnits : 0 }
+
+    /// A relocation takes at most one free unit.
+    private var canWork: Bool {
+        policies != nil && allocator.hasFormat7 && !allocator.space.isMetadataShort && allocator.space.units.free > 0
+    }
+
+    private var gaps: Int { allocator.space.units.freePartBlocks }
+
+    /// The growth of the gaps that is worth a pass.
+    private var gapLimit: Int {
+        let blocks = allocator.compressedTotals.values.reduce(0) { $0 + Int($1.storedBytes) } / StoreLimits.blockSize
+        let divisor = allocator.space.isFull ? RewriteLimits.gapDivisorWhenFull : RewriteLimits.gapDivisor
+        return blocks == 0 ? .max : max(RewriteLimits.minGapBlocks, blocks / divisor)
+    }
+
+    private var hasGapsToClose: Bool { emptying.isActive || emptying.isDue(gaps: gaps, limit: gapLimit) }
+
+    func tracks(_ object: ObjectID) -> Bool { queue.tracks(object.owningPool) }
+
+    func policy(of object: ObjectID) -> CompressionPolicy? { tracks(object) ? policies?[object.owningPool] : nil }
+
+    /// Work of unknown size counts as one block, so a pool has no pending bytes only at rest.
+    func usage(commitPoint: UInt64) -> [PoolID: CompressionUsage] {
+        var all = allocator.compressedTotals.filter { $0.value.storedBytes > 0 }
+        for (pool, policy) in policies ?? [:] {
+            all[pool, default: CompressionUsage()].isListing = queue.isListing(pool, for: policy)
+        }
+        let isSettling = hasGapsToClose || (queue.backlog.count == 0 && lastLSN > commitPoint)
+        for (pool, usage) in all {
+            let least = isSettling || usage.isListing || queue.needsScan(pool) ? StoreLimits.blockSize : 0
+            all[pool]?.pendingBytes = max(queue.backlog.pendingBytes[pool] ?? 0, UInt64(least))
+        }
+        return all
+    }
+
+    // MARK: Events
+
+    func configure(_ policies: [PoolID: CompressionPolicy], delaySeconds: Int) {
+        (self.policies, mustUpdatePools) = (policies, true)
+        queue.setDelay(seconds: delaySeconds)
+        guard !policies.isEmpty else { return }
+        isActive = true
+        allocator.requestFormat7()
+    }
+
+    func secondPassed() {
+        (mustUpdatePools, isActive) = (true, policies?.isEmpty == false || !queue.trackedPools.isEmpty)
+        if job == nil, !queue.needsScan, queue.backlog.readyCount == 0,
+            emptying.advance(gaps: gaps, limit: gapLimit)
+        {
+            queue.listAllObjects()
+        }
+        queue.secondPassed()
+        pace.secondPassed()
+    }
+
+    @inline(__always)
+    func recordRead(bytes: Int) { if isActive { pace.recordRequest(bytes: bytes) } }
+
+    /// Records the units that the current transaction has changed.
+    func recordChanges(_ writer: inout KeyBatchWriter) {
+        for object in workingSet.changedObjects {
+            // A new clone has no new data.
+            let isWrite = object.id.snap == .head || object.id.pool.poolOfShards != nil
+            pace.recordRequest(bytes: (object.changedUnits.count - 1) * StoreLimits.unitSize)
+            queue.recordChange(of: object, units: object.changedUnits, isWrite: isWrite, &writer)
+        }
+    }
+
+    /// A version is about to be removed. That may leave unused blocks in the pieces of the others.
+    func recordRemoval(of object: CachedObject, units: [Int], _ writer: inout KeyBatchWriter) {
+        if isActive { queue.recordChange(of: object, units: units, isWrite: false, &writer) }
+    }
+
+    func recordLogged(in batch: Batch) { lastLSN = batch.lsn }
+
+    // MARK: Steps
+
+    /// Urgent work ignores the pace and the delay.
+    func isStepDue(isUrgent: Bool) -> Bool {
+        guard phase == .idle, isUrgent || pace.allowsWork, canWork else { return false }
+        return job != nil || mustUpdatePools || queue.backlog.hasColdUnits || queue.isScanDue
+            || (isUrgent && queue.backlog.count > 0)
+    }
+
+    /// Ends a job, or looks for the next one. Returns true if the owner must start a load for `planStep`.
+    func beginStep(isUrgent: Bool, _ writer: inout KeyBatchWriter) throws(StoreError) -> Bool {
+        if let current = job {
+            guard current.isDone else { return true }
+            current.putRejections(&writer)
+            queue.finish(current.entry, &writer)
+            job = nil
+            return false
+        }
+        if mustUpdatePools { updatePools(&writer) }
+        if queue.isScanDue {
+            try queue.scan(&writer)
+            pace.recordStep(groups: 0)
+        }
+        guard let entry = queue.take(isUrgent: isUrgent) else { return false }
+        job = try RewriteJob(
+            entry, geometry: geometry, metadata: metadata, allocator: allocator, workingSet: workingSet)
+        return true
+    }
+
+    private func updatePools(_ writer: inout KeyBatchWriter) {
+        mustUpdatePools = false
+        let compressed = allocator.compressedTotals.filter { $0.value.storedBytes > 0 }
+        let wanted = Set(compressed.keys).union((policies ?? [:]).keys)
+        for pool in queue.trackedPools where !wanted.contains(pool) { queue.forget(pool, &writer) }
+        for pool in wanted.sorted() { queue.track(pool, policy: policies?[pool], &writer) }
+    }
+
+    /// Starts to compress the job's next groups, unless data must be loaded first.
+    func planStep(with load: Load) throws(StoreError) {
+        guard let job else { preconditionFailure("the rewriter loads without a job") }
+        phase = .loading
+        guard let step = try job.nextStep(policy: policy(of: job.entry.head), isEmptying: emptying.isActive, load)
+        else { return }
+        pace.recordStep(groups: step.count)
+        phase = step.isEmpty ? .idle : .compressing
+        guard !step.isEmpty else { return }
+        for user in step.flatMap(\.group.users) { user.object.pins += 1 }
+        rewrites = Deque(step)
+        stepsWithoutGain += 1
+        let tasks = step.map(\.task)
+        device.compute({ for task in tasks { task.run() } }, tag: IOTag(.rewrite, 0))
+    }
+
+    func completeCompression() { phase = .applying }
+
+    var hasRewrites: Bool { phase == .applying && canWork }
+
+    /// Passes `relocate` the groups that must move, for as long as there is space.
+    func applyRewrites(_ relocate: (RewriteGroup, CompressionTask) throws(StoreError) -> Void) throws(StoreError) {
+        while canWork, let job, let rewrite = rewrites.popFirst() {
+            let (group, task) = (rewrite.group, rewrite.task)
+            defer { for user in group.users { user.object.pins -= 1 } }
+            guard job.isCurrent(group) else {
+                counts.abandonedRewrites += 1
+                continue
+            }
+            if task.result == nil, let goal = task.goal {
+                job.reject(group, goal: goal)
+                counts.rejectedUnits += 1
+            }
+            guard task.result != nil || rewrite.movesPlain else { continue }
+            let blocks = task.result?.layout.storedBlocks ?? group.blocks.nonzeroBitCount
+            precondition(blocks <= group.storedBlocks, "\(group.storedBlocks) blocks become \(blocks)")
+            if blocks < group.storedBlocks || rewrite.empties { stepsWithoutGain = 0 }
+            allocator.fillsSparseUnits = !rewrite.empties || allocator.space.units.free <= reservedUnits
+            defer { allocator.fillsSparseUnits = true }
+            try relocate(group, task)
+            counts.rewrittenUnits += 1
+            if rewrite.empties { counts.emptiedUnits += 1 }
+        }
+        if rewrites.isEmpty { phase = .idle }
+    }
+}
