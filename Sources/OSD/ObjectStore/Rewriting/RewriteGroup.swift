@@ -48,7 +48,7 @@ struct RewriteGroup {
             guard let user = users.first(where: { $0.blocks & (1 << UInt16(block)) != 0 })?.object,
                 let unit = user.unit(index)
             else { preconditionFailure("block \(block) of unit \(index) has no user") }
-            return (block, unit, UnitRecord.seed(object: user.number, block: UnitRecord.blockNumber(index, block)))
+            return (block, unit, user.seed(of: block, inUnit: index))
         }
     }
 

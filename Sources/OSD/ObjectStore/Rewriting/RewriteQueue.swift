@@ -54,7 +54,7 @@ final class RewriteQueue<Keys: KeyValueStore> {
     }
 
     func track(_ pool: PoolID, policy: CompressionPolicy?, _ writer: inout KeyBatchWriter) {
-        let encoded = policy.map(Self.encoded) ?? .empty
+        let encoded = policy.map { Self.encoded($0) } ?? .empty
         guard pools[pool]?.policy != encoded else { return }
         var state = pools[pool] ?? TrackedPool(policy: encoded)
         (state.policy, state.isPolicyNew) = (encoded, policy != nil)
