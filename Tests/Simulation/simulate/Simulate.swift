@@ -10,7 +10,7 @@ import Synchronization
 struct Simulate {
     static let usage = """
         usage: simulate [--seeds A..B] [--faults N] [--jobs N] [--trace] [--twice] [--ignore-flushes] [--drift N]
-                        [--omit RULE] [--full] [--former-level]
+                        [--omit RULE] [--full] [--compression] [--former-level]
 
         Runs a simulated cluster for each seed, on all processors. A seed replays exactly.
           --seeds A..B       the seeds, or one (1..20)
@@ -22,6 +22,7 @@ struct Simulate {
           --drift N          let clocks be fast or slow by N thousandths (20); from 25 on, more than leases allow for, the
                              run fails when no seed of all notices
           --full             small, unequal OSDs that run full, images with many snapshots, and no administrator
+          --compression      compress the pool; without --full, its settings change between the faults
           --former-level     keep every cluster at level 10; with --full, the run fails unless seeds find an OSD that
                              exits, copies of unequal size, and a cluster that does not heal
           --omit RULE        leave out a rule for reads from replicas; the run fails when no seed finds a wrong read:
@@ -52,6 +53,7 @@ struct Simulate {
             case "--twice": command.runsTwice = true
             case "--ignore-flushes": command.options.ignoresFlushes = true
             case "--full": command.options.runsFull = true
+            case "--compression": command.options.compresses = true
             case "--former-level": command.options.hasFormerLevel = true
             case "--drift": command.options.drift = number(option)
             case "--omit":
@@ -65,6 +67,9 @@ struct Simulate {
                 exit(0)
             default: fail("unknown option '\(option)'\n\(usage)")
             }
+        }
+        if command.options.compresses, command.options.hasFormerLevel {
+            fail("level 10 has no compression: give --compression or --former-level")
         }
         exit(command.run())
     }
@@ -84,6 +89,7 @@ struct SeedResult: Sendable {
     var refusals = 0
     var faults: [String: Int] = [:]
     var branches: [RareBranch: Int] = [:]
+    var compressionEvents: [CompressionEvent: Int] = [:]
     var digest: UInt64 = 0
     var lines: [String] = []
 
@@ -94,6 +100,7 @@ struct SeedResult: Sendable {
             defer {
                 (operations, refusals, digest) = (cluster.operations, cluster.refusals, cluster.digest)
                 (faults, branches, lines) = (cluster.faults, cluster.branches, cluster.lines)
+                compressionEvents = cluster.compressionEvents
             }
             problems = try cluster.check()
             hasWrongReply = cluster.hasWrongReply
@@ -117,6 +124,8 @@ struct SimulationCommand: Sendable {
     static let coveredWhenFull: [RareBranch] = [.writeRefused, .awaitedCopies, .shardHolderLeftOut, .prunedOutdated]
     /// With at least this many seeds, every rare branch must be taken.
     static let manySeeds = 40
+    /// The same for the events of compression, which replace the branches in its runs.
+    static let manyCompressingSeeds = 8
 
     /// Runs the seeds, and returns the exit status.
     func run() -> Int32 {
@@ -129,12 +138,14 @@ struct SimulationCommand: Sendable {
         var undetected = RepairFault.allCases
         var faults: [String: Int] = [:]
         var branches: [RareBranch: Int] = [:]
+        var compressionEvents: [CompressionEvent: Int] = [:]
         for (seed, result) in runAll() {
             let problems = result.problems
             operations += result.operations
             refusals += result.refusals
             faults.merge(result.faults) { $0 + $1 }
             branches.merge(result.branches) { $0 + $1 }
+            compressionEvents.merge(result.compressionEvents) { $0 + $1 }
             for line in result.lines { print(line) }
             if options.keepsTrace { print("seed \(seed): digest \(String(result.digest, radix: 16))") }
             if !problems.isEmpty { noticed += 1 }
@@ -168,18 +179,28 @@ struct SimulationCommand: Sendable {
             }
             return undetected.isEmpty ? 0 : 1
         }
+        if options.compresses, !reportCoverage(of: compressionEvents) { return 1 }
         // A branch that none of many seeds took is untested.
         let required =
             options.runsFull
             ? Self.coveredWhenFull
             : RareBranch.allCases.filter { !(Self.coveredElsewhere + Self.coveredWhenFull).contains($0) }
         let untaken = RareBranch.allCases.filter { branches[$0, default: 0] == 0 && required.contains($0) }
-        if seeds.count >= Self.manySeeds, !untaken.isEmpty, !options.ignoresFlushes {
+        if seeds.count >= Self.manySeeds, !untaken.isEmpty, !options.ignoresFlushes, !options.compresses {
             print("no seed came to: \(untaken.map(\.rawValue).joined(separator: ", "))")
             return 1
         }
         print("\(seeds.count - failed) passed, \(failed) failed")
         return failed == 0 ? 0 : 1
+    }
+
+    /// Prints the counts. False if the seeds have missed an event that they must reach.
+    private func reportCoverage(of events: [CompressionEvent: Int]) -> Bool {
+        print(CompressionEvent.allCases.map { "\(events[$0, default: 0]) × \($0)" }.joined(separator: ", "))
+        let required = seeds.count >= Self.manyCompressingSeeds ? CompressionEvent.allCases : [.rewritten]
+        let missed = required.filter { events[$0, default: 0] == 0 && (options.runsFull || !$0.needsFullOSDs) }
+        for event in missed { print("no seed came to: \(event)") }
+        return missed.isEmpty
     }
 
     /// True under conditions that Nacre does not promise to tolerate. Such runs check that the failures are detected.

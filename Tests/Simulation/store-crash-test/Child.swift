@@ -6,7 +6,7 @@ struct Child {
     private let output: Int32
 
     /// Starts `store-crash-test write` on the directory.
-    init(_ directory: String, seed: UInt64, withoutRing: Bool) throws {
+    init(_ directory: String, seed: UInt64, variant: Variant, withoutRing: Bool) throws {
         var ends: [Int32] = [0, 0]
         guard pipe(&ends) == 0 else { throw Failure("no pipe") }
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
@@ -15,7 +15,8 @@ struct Child {
         defer { posix_spawn_file_actions_destroy(&actions) }
         posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO)
         let command =
-            ["store-crash-test", "write", directory, "--seed", "\(seed)"] + (withoutRing ? ["--threads"] : [])
+            ["store-crash-test", "write", directory, "--seed", "\(seed)", "--variant", variant.rawValue]
+            + (withoutRing ? ["--threads"] : [])
         var arguments: [UnsafeMutablePointer<CChar>?] = command.map { strdup($0) } + [nil]
         defer { for argument in arguments { free(argument) } }
         var pid = pid_t()

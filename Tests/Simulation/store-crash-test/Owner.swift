@@ -27,34 +27,42 @@ final class Owner {
         if let failure { throw failure }
     }
 
-    private func wait() {
+    private func wait(milliseconds: Int32 = 1000) {
         var descriptor = pollfd(fd: store.eventDescriptor, events: Int16(POLLIN), revents: 0)
-        if Glibc.poll(&descriptor, 1, 1000) == 1 {
+        if Glibc.poll(&descriptor, 1, milliseconds) == 1 {
             var value: UInt64 = 0
             _ = Glibc.read(store.eventDescriptor, &value, 8)
         }
         store.poll()
     }
 
-    /// Writes transactions, beginning with number `first`, until the process is killed.
+    /// Writes transactions, beginning with number `first`, until the process is killed. `turnEnds` is called
+    /// with the number of the next one.
     func write(
-        from first: UInt64, _ transaction: (UInt64) -> Transaction, acknowledged: (UInt64) -> Void
+        from first: UInt64, _ transaction: (UInt64) -> Transaction, turnEnds: (UInt64) -> Void,
+        acknowledged: (UInt64) -> Void
     ) throws {
         var next = first
         var done = first - 1
         while true {
             while next - done <= Self.depth {
-                store.submit(transaction(next), token: next)
+                let transaction = transaction(next)
+                guard store.hasSpace(for: transaction) else { break }
+                store.submit(transaction, token: next)
                 next += 1
                 if next % 5 == 0 { store.endOfTurn() }
             }
+            turnEnds(next)
             store.endOfTurn()
             let before = done
-            wait()
+            wait(milliseconds: 5)
             try drain { done = $0 }
             if done > before { acknowledged(done) }
         }
     }
+
+    /// The bytes of data that are stored compressed.
+    var compressedBytes: UInt64 { store.compressionUsage[Workload.pg.pool]?.plainBytes ?? 0 }
 
     /// The number of the last transaction in the store; 0 in an empty one.
     func lastTransaction() throws -> UInt64 {

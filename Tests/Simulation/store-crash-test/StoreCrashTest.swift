@@ -13,12 +13,13 @@ import Wire
 ///     store-crash-test check DIR [--seed N] --acknowledged N
 ///         checks that the store holds what the first transactions made, at least N
 ///
-/// Seed and number determine each transaction, so only the seed has to be kept.
+/// Each takes `--variant plain|compressed|full`. Variant, seed and number determine each transaction.
 @main
 struct StoreCrashTest {
     var directory = ""
     var rounds = 100
     var seed: UInt64 = 1
+    var variant = Variant.plain
     var acknowledged: UInt64 = 0
     var options = StoreOptions()
     /// A store begins in format 5, and is converted after so many transactions.
@@ -41,6 +42,11 @@ struct StoreCrashTest {
             case "--rounds": test.rounds = Int(number(option))
             case "--seed": test.seed = number(option)
             case "--acknowledged": test.acknowledged = number(option)
+            case "--variant":
+                guard let variant = arguments.popFirst().flatMap(Variant.init) else {
+                    fail("--variant takes plain, compressed or full")
+                }
+                test.variant = variant
             case "--no-flush": test.options.unsafeNoFlush = true
             case "--threads": test.options.withoutRing = true
             default: fail("unknown option \(option)")
@@ -71,7 +77,8 @@ struct StoreCrashTest {
             var options = options
             options.journalSize = 1 << 20
             options.growth = 4 << 20
-            options.capacity = ByteCount(64 << 20)
+            options.capacity = ByteCount(UInt64(variant.capacity))
+            options.hasNewestFormat = variant == .full
             let identity = StoreIdentity(
                 cluster: UniqueID(high: 1, low: 2), osd: OSDID(3), store: UniqueID(high: 5, low: seed))
             try storeDirectory.format(identity, options: options)
@@ -90,11 +97,18 @@ struct StoreCrashTest {
     private func write() throws {
         let storeDirectory = try prepare()
         let (owner, last) = try open(storeDirectory)
-        var workload = Workload(seed: seed)
+        var workload = Workload(seed: seed, variant: variant)
+        var turns = 0
         try owner.write(from: last + 1) {
             // A step of the conversion takes one commit, so it needs pauses in order to be interrupted.
             owner.store.allowConversion($0 > Self.convertsAfter && $0 % 64 < 8)
             return workload.transaction($0)
+        } turnEnds: { next in
+            guard variant != .plain else { return }
+            let policy = CompressionPolicy(algorithm: next / 2000 % 2 == 0 ? .lz4 : .zstd)
+            owner.store.setCompression([Workload.pg.pool: policy], delaySeconds: 0)
+            if turns % 4 == 0 { owner.store.secondPassed() }
+            turns += 1
         } acknowledged: { number in
             let line = Array("\(number)\n".utf8)
             // The parent has exited, so the output has no reader.
@@ -108,7 +122,9 @@ struct StoreCrashTest {
         let (owner, last) = try open(storeDirectory)
         var model = Model()
         try check(owner, last, &model, acknowledged: acknowledged)
-        print("\(last) transactions are there, \(acknowledged) were acknowledged")
+        print(
+            "\(last) transactions are there, \(acknowledged) were acknowledged; \(owner.compressedBytes) bytes are compressed"
+        )
         withExtendedLifetime(storeDirectory) {}
     }
 
@@ -118,7 +134,7 @@ struct StoreCrashTest {
         guard last >= acknowledged else {
             throw Failure("transaction \(acknowledged) was acknowledged, the store has only \(last)")
         }
-        var workload = Workload(seed: seed)
+        var workload = Workload(seed: seed, variant: variant)
         while model.applied < last { model.apply(workload.transaction(model.applied + 1)) }
         guard model.applied == last else { throw Failure("transactions \(last + 1) to \(model.applied) are gone") }
         try owner.compare(with: model)
@@ -128,8 +144,13 @@ struct StoreCrashTest {
         var random = Mixer(seed: seed)
         var model = Model()
         var killedEarly = 0
-        for round in 1...rounds {
-            let child = try Child(directory, seed: seed, withoutRing: round % 2 == 0)
+        var compressedRounds = 0
+        var round = 0
+        // A slow machine needs more rounds to compress anything.
+        while round < rounds || variant != .plain && compressedRounds < rounds / 2 {
+            round += 1
+            guard round <= 20 * rounds else { throw Failure("only \(compressedRounds) rounds had compressed data") }
+            let child = try Child(directory, seed: seed, variant: variant, withoutRing: round % 2 == 0)
             // Some children are killed before they have opened the store.
             if round % 8 != 0 { child.awaitFirstOutput() }
             let acknowledged = child.kill(afterMilliseconds: random.number(below: 50))
@@ -143,11 +164,12 @@ struct StoreCrashTest {
             } catch {
                 throw Failure("round \(round): \(error)")
             }
+            if owner.compressedBytes > 0 { compressedRounds += 1 }
             withExtendedLifetime(storeDirectory) {}
         }
-        guard killedEarly < rounds else { throw Failure("no child came to write") }
+        guard killedEarly < round else { throw Failure("no child came to write") }
         print(
-            "\(rounds) children killed, \(killedEarly) of them before their first acknowledgement; "
+            "\(round) children killed, \(killedEarly) of them before their first acknowledgement; "
                 + "\(model.applied) transactions are as they must be")
     }
 }

@@ -19,6 +19,18 @@ struct Mixer: RandomNumberGenerator {
     mutating func number(below limit: Int) -> Int { Int(next() >> 33) % limit }
 }
 
+/// The kinds of stores that are tested.
+enum Variant: String {
+    case plain
+    case compressed
+    /// Compressed, and so full that transactions wait for space.
+    case full
+
+    var capacity: Int { self == .full ? 16 << 20 : 64 << 20 }
+    /// The first transactions write so many bytes that never change.
+    var fillerBytes: Int { self == .full ? capacity - (3 << 20) : 0 }
+}
+
 /// Numbered transactions: on few objects, so that they interact, and with every kind of operation. Each stores its
 /// number in the PG.
 struct Workload {
@@ -30,17 +42,27 @@ struct Workload {
     private static let clones = heads.prefix(2).flatMap { [$0.at(SnapID(1)), $0.at(SnapID(2))] }
     static let objects = heads + clones
     private static let largest = 320 << 10
+    private static let fillerSize = 128 << 10
+    /// With compression, so many transactions in a row prefer one object. Meanwhile the others are rewritten.
+    private static let burst: UInt64 = 48
 
+    private let variant: Variant
     private let seed: UInt64
     private var random = Mixer(seed: 0)
 
-    init(seed: UInt64) { self.seed = seed }
+    init(seed: UInt64, variant: Variant) { (self.seed, self.variant) = (seed, variant) }
 
     private mutating func bytes(_ count: Int) -> Bytes {
+        bytes(count, randomPerKiB: variant == .plain ? 1024 : [16, 256, 512, 512, 1024][random.number(below: 5)])
+    }
+
+    private mutating func bytes(_ count: Int, randomPerKiB: Int) -> Bytes {
         var word = random.next()
         return Bytes(count: count) { target in
             for n in 0..<count {
-                if n % 8 == 0 { word = word &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407 }
+                if n % 8 == 0, n % 1024 < randomPerKiB {
+                    word = word &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
+                }
                 target[n] = UInt8(truncatingIfNeeded: word >> UInt64(n % 8 * 8))
             }
         }
@@ -49,14 +71,23 @@ struct Workload {
     /// The transaction with this number.
     mutating func transaction(_ number: UInt64) -> Transaction {
         random = Mixer(seed: seed &* 0x1_0000_0001 ^ number)
-        var transaction = Transaction((0..<1 + random.number(below: 3)).map { _ in operation() })
+        let isFiller = number <= variant.fillerBytes / Self.fillerSize
+        var transaction = Transaction(
+            isFiller ? [filler(number)] : (0..<1 + random.number(below: 3)).map { _ in operation(number) })
         let value = Bytes.encoding(capacity: 8) { $0.writeU64(number) }
         transaction.logEntry = (Self.pg, KeyValue(Self.numberKey, value))
         return transaction
     }
 
-    private mutating func operation() -> Transaction.Operation {
-        let object = Self.heads[random.number(below: Self.heads.count)]
+    private mutating func filler(_ number: UInt64) -> Transaction.Operation {
+        let object = ObjectID(pool: Self.pg.pool, hash: UInt32(number), name: ObjectName("filler\(number)"))
+        return .write(object, offset: 0, data: bytes(Self.fillerSize, randomPerKiB: 1024))
+    }
+
+    private mutating func operation(_ number: UInt64) -> Transaction.Operation {
+        let isAny = variant == .plain || random.number(below: 16) == 0
+        let index = isAny ? random.number(below: Self.heads.count) : Int(number / Self.burst) % Self.heads.count
+        let object = Self.heads[index]
         let clone = Self.clones[random.number(below: Self.clones.count)]
         let key = Bytes("key\(random.number(below: 20))")
         let offset = random.number(below: Self.largest)
@@ -107,6 +138,8 @@ struct Model {
 
     private mutating func apply(_ operation: Transaction.Operation) {
         switch operation {
+        // Only fsck reads the filler.
+        case .write(let id, _, _) where !Workload.objects.contains(id): break
         case .write(let id, let offset, let data):
             let end = Int(offset) + data.count
             let at = index(id)

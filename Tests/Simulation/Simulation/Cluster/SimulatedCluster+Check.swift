@@ -15,6 +15,7 @@ extension SimulatedCluster {
     /// all copies of every object exist and are equal, and nothing is left of them after their pool is deleted.
     public func check() throws -> [String] {
         defer { events.clear() }
+        CompressionScenario(self)?.begin()
         return try (options.runsFull ? checkFullCluster() : checkRandomFaults()).map { "seed \(seed): \($0)" }
     }
 
@@ -25,6 +26,7 @@ extension SimulatedCluster {
         if let replicaFault { try inject(replicaFault) }
         for _ in 0..<options.faults {
             try injectRandomFault()
+            CompressionScenario(self)?.perhapsChangeSetting()
             run(milliseconds: UInt64.random(in: 1...800, using: &random))
         }
         var problems = try settle()
@@ -157,8 +159,13 @@ extension SimulatedCluster {
         return false
     }
 
-    /// True when the cluster is clean, and neither trimming nor requests are in progress.
-    var isAtRest: Bool { isClean && isTrimmed && !hasSlowOSD && clients.allSatisfy { $0?.isIdle != false } }
+    /// True when the cluster is clean, and no trimming, rewriting or request is in progress.
+    var isAtRest: Bool {
+        isClean && isTrimmed && !hasSlowOSD && rewritingOSDs.isEmpty && clients.allSatisfy { $0?.isIdle != false }
+    }
+
+    /// The OSDs that still have data to compress.
+    var rewritingOSDs: [Int] { osds.indices.filter { osds[$0]?.store.isRewriting == true } }
 
     /// True when nothing is left of deleted snapshots, and the monitor knows that.
     private var isTrimmed: Bool {
@@ -257,7 +264,7 @@ extension SimulatedCluster {
         let isGone = run(seconds: 30) {
             osds.compactMap { $0?.core }.allSatisfy {
                 $0.isServing && $0.pgSummaries.isEmpty && !$0.isRemovingShards
-            }
+            } && rewritingOSDs.isEmpty
         }
         guard isGone else { return ["copies of a deleted pool stay: \(states)"] }
         var problems = stops
@@ -265,6 +272,9 @@ extension SimulatedCluster {
             let all = ObjectRange(pool: Self.pool, seed: 0, bits: 0)
             let objects = try osd.store.list(all, limit: 10) + osd.store.list(all.shards, limit: 10)
             let pgs = try osd.store.groups()
+            if osd.store.compressionUsage.values.contains(where: { $0.storedBytes > 0 }) {
+                problems.append("\(osd.identity.entity) still counts compressed data of a deleted pool")
+            }
             guard !objects.isEmpty || !pgs.isEmpty else { continue }
             problems.append("\(osd.identity.entity) still has \(objects) and \(pgs) of a deleted pool")
         }

@@ -23,6 +23,8 @@ public struct SimulationOptions: Sendable {
     package var omittedRule: ReplicaReadRule?
     /// The OSDs are small and run full, and no administrator helps.
     public var runsFull = false
+    /// The pool is compressed. Unless the OSDs run full, its settings change between the faults.
+    public var compresses = false
     /// Every cluster has the level of release 0.10. With `runsFull`, that shows that the faults of its repairs are
     /// detected.
     public var hasFormerLevel = false
@@ -90,6 +92,8 @@ public final class SimulatedCluster {
     public private(set) var lines: [String] = []
     /// How often each rare branch was taken.
     public internal(set) var branches: [RareBranch: Int] = [:]
+    /// What the stores of killed OSDs have done for compression.
+    public internal(set) var compressionEvents: [CompressionEvent: Int] = [:]
     /// How often each kind of fault has happened.
     public private(set) var faults: [String: Int] = [:]
     /// Operations of clients that have ended.
@@ -154,7 +158,7 @@ public final class SimulatedCluster {
     /// Some clusters have the level of the last release, as after an upgrade.
     var level: FormatLevel {
         options.hasFormerLevel || options.replicaFault == .missingClone
-            || !options.runsFull && !options.hasRooms && seed / 8 % 4 == 3
+            || !options.runsFull && !options.hasRooms && !options.compresses && seed / 8 % 4 == 3
             ? FormatLevel(rawValue: 10) : .newest
     }
 
@@ -346,7 +350,10 @@ public final class SimulatedCluster {
     }
 
     /// The states of the PGs, for a run that does not settle.
-    var states: String { osds.compactMap { $0?.core }.flatMap { $0.pgSummaries }.joined(separator: "; ") }
+    var states: String {
+        let pgs = osds.compactMap { $0?.core }.flatMap { $0.pgSummaries }
+        return (rewritingOSDs.map { "osd.\($0) is rewriting" } + pgs).joined(separator: "; ")
+    }
 }
 
 /// A process's monotonic clock: it has a random start, and is a little fast or slow.

@@ -51,6 +51,9 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
 
     /// The machine loses power.
     func kill() {
+        for event in CompressionEvent.allCases {
+            cluster.compressionEvents[event, default: 0] += event.count(in: store.counters)
+        }
         isAlive = false
         messenger.kill()
         ceph.kill()
@@ -68,6 +71,9 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         guard isAlive else { return }
         messenger.core.deadHostSeconds = monitor.deadHostSeconds
         core.tick()
+        if cluster.options.compresses, disk.compressesHotData, let map = monitor.map {
+            store.setCompression(map.compressionPolicies, delaySeconds: 0)
+        }
         ceph.clientHandler.tick()
         messenger.core.requestTurnEnd()
         messenger.after(200_000) { [weak self] in self?.tick() }
@@ -277,6 +283,8 @@ final class SimulatedDisk {
     var isSick = false
     /// Other OSDs get each flat write in the general form. So scrubs and the final check compare the results of both.
     var takesFlatWrites: Bool { identity.store.low % 3 != 1 }
+    /// Its store does not wait until data is cold, so that rewriting races with writes.
+    var compressesHotData: Bool { identity.store.low % 4 != 1 }
 
     /// A copy of the disk's current state, which may be restored later.
     init(copying other: SimulatedDisk) {

@@ -160,7 +160,8 @@ final class ImageWorkload {
 
     private func write(_ blocks: Range<Int>, of target: Target) {
         nextValue += 1
-        submit(.write(blocks, nextValue), to: target)
+        let quarters = cluster.options.compresses ? [0, 1, 2, 2, 3, 4][random(below: 6)] : 0
+        submit(.write(blocks, SimulatedImage.value(nextValue, randomQuarters: quarters)), to: target)
     }
 
     private func submit(_ change: SimulatedImage.Change, to target: Target) {
@@ -192,7 +193,7 @@ final class ImageWorkload {
         busy.insert(target)
         let scope = SnapshotScope(snap: snapshot?.id ?? .head, context: .none)
         client.submit(SimulatedImage.read(blocks), on: name, scope: scope) { [self] errno, data in
-            let found = SimulatedImage.values(in: data, count: blocks.count)
+            let found = SimulatedImage.values(in: data, of: blocks)
             if errno != 0 && errno != Errno.noEntry || found != expected {
                 problems.append("\(name) at \(scope.snap), blocks \(blocks): errno \(errno), \(found) for \(expected)")
             }

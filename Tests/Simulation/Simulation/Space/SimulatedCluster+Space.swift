@@ -190,16 +190,23 @@ extension SimulatedCluster {
     }
 
     /// A part of a unit counts as a whole one: an object that has shrunk keeps its unit, but its new copies get parts.
+    /// Compressed data counts in blocks.
     private func space(of range: ObjectRange, on osd: OSDID) throws -> Int {
         guard let store = osds[Int(osd.rawValue)]?.store else { return 0 }
-        return try store.extentCount(of: store.list(range, limit: 100_000)) * StoreLimits.unitSize
+        return try space(of: store.list(range, limit: 100_000), in: store)
     }
 
-    /// Traces how many units each version adds to the older ones.
+    private func space(of objects: [ObjectID], in store: ObjectStore<SimulatedDevice, SimulatedKeys>) throws -> Int {
+        try options.compresses
+            ? store.allocatedBytes(of: objects)
+            : store.extentCount(of: objects) * StoreLimits.unitSize
+    }
+
+    /// Traces how many bytes each version adds to the older ones.
     private func traceSpace(of range: ObjectRange, on osd: OSDID) throws {
         guard let store = osds[Int(osd.rawValue)]?.store else { return }
         let objects = try store.list(range, limit: 100_000)
-        let sums = try (0...objects.count).map { try store.extentCount(of: Array(objects.prefix($0))) }
+        let sums = try (0...objects.count).map { try space(of: Array(objects.prefix($0)), in: store) }
         for (index, object) in objects.enumerated() {
             trace("space on \(osd): \(object) \(sums[index + 1] - sums[index])")
         }

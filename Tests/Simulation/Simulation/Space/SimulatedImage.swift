@@ -62,10 +62,35 @@ struct SimulatedImage {
 
     // MARK: Bytes
 
+    private static let wordsPerBlock = blockSize / 4
+    private static let quartersShift: UInt32 = 28
+
+    /// A value for blocks of which so many quarters cannot be compressed.
+    static func value(_ number: UInt32, randomQuarters: Int) -> UInt32 {
+        number | UInt32(randomQuarters) << quartersShift
+    }
+
+    /// Each word of a block has its value, except these.
+    private static func randomWords(of value: UInt32) -> Range<Int> {
+        1..<max(1, min(4, Int(value >> quartersShift)) * wordsPerBlock / 4)
+    }
+
+    private static func generator(for value: UInt32, block: Int) -> SeededGenerator {
+        SeededGenerator(seed: UInt64(value) << 32 | UInt64(block))
+    }
+
     static func operation(for change: Change) -> ObjectOperation {
         switch change {
         case .write(let blocks, let value):
-            let data = Bytes(count: blocks.count * blockSize) { $0.initializeMemory(as: UInt32.self, repeating: value) }
+            let data = Bytes(count: blocks.count * blockSize) { bytes in
+                let words = bytes.initializeMemory(as: UInt32.self, repeating: value)
+                for (index, block) in blocks.enumerated() {
+                    var random = generator(for: value, block: block)
+                    for word in randomWords(of: value) {
+                        words[index * wordsPerBlock + word] = UInt32(truncatingIfNeeded: random.next())
+                    }
+                }
+            }
             return .write(offset: UInt64(blocks.lowerBound * blockSize), data: data)
         case .discard(let blocks):
             return .zero(offset: UInt64(blocks.lowerBound * blockSize), length: UInt64(blocks.count * blockSize))
@@ -79,14 +104,19 @@ struct SimulatedImage {
 
     /// The values of the blocks that were read. Blocks beyond the object's end are zeros, and a mixed block has a value
     /// that is never written.
-    static func values(in data: Bytes, count: Int) -> Content {
+    static func values(in data: Bytes, of blocks: Range<Int>) -> Content {
         data.withUnsafeBytes { bytes in
-            (0..<count).map { block in
-                let start = block * blockSize
+            blocks.map { block in
+                let start = (block - blocks.lowerBound) * blockSize
                 guard start + blockSize <= bytes.count else { return start < bytes.count ? .max : 0 }
                 let first = bytes.loadUnaligned(fromByteOffset: start, as: UInt32.self)
                 var foreign: UInt32 = 0
-                for word in 0..<blockSize / 4 {
+                var random = generator(for: first, block: block)
+                for word in randomWords(of: first) {
+                    let expected = UInt32(truncatingIfNeeded: random.next())
+                    foreign |= bytes.loadUnaligned(fromByteOffset: start + word * 4, as: UInt32.self) ^ expected
+                }
+                for word in randomWords(of: first).upperBound..<wordsPerBlock {
                     foreign |= bytes.loadUnaligned(fromByteOffset: start + word * 4, as: UInt32.self) ^ first
                 }
                 return foreign == 0 ? first : .max

@@ -26,6 +26,7 @@ public final class SimulatedDevice: BlockDevice {
         case grow(UInt64)
         case punch(offset: UInt64, count: Int)
         case fill(offset: UInt64, count: Int)
+        case compute(@Sendable () -> Void)
     }
 
     /// Bytes of a sector, which is written completely or not at all.
@@ -176,6 +177,9 @@ public final class SimulatedDevice: BlockDevice {
         queued.append((tag, .fill(offset: offset, count: count)))
     }
 
+    /// Queues work, which `step` runs.
+    public func compute(_ work: @escaping @Sendable () -> Void, tag: IOTag) { queued.append((tag, .compute(work))) }
+
     /// Passes queued operations to `step`.
     public func submit() {
         for (tag, _) in queued { meter.recordStart(tag, now: clock()) }
@@ -227,6 +231,8 @@ public final class SimulatedDevice: BlockDevice {
             } else {
                 result = -5
             }
+        case .compute(let work):
+            work()
         case .flush(let covering):
             settle(covering)
         case .grow(let size):
@@ -247,7 +253,7 @@ public final class SimulatedDevice: BlockDevice {
 
     private func fails(_ operation: Operation) -> Bool {
         switch operation {
-        case .read, .grow, .punch, .fill: return false
+        case .read, .grow, .punch, .fill, .compute: return false
         case .write(let offset, let bytes, _) where unwritable.overlaps(offset..<offset + UInt64(bytes.count)):
             return true
         case .write, .flush:
