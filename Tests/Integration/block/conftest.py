@@ -2,7 +2,9 @@
 
 import pytest
 from harness.backups import Target
+from harness.erasure import ErasurePool
 from harness.images import Images
+from harness.repairs import wait_until_clean
 from harness.workspace import Workspace
 
 
@@ -16,6 +18,23 @@ def images(cluster, pool, workspace):
 def own_images(own_cluster, workspace):
     """The images of the pool `rbd` in a cluster for this test alone."""
     return Images(own_cluster(), "rbd", workspace)
+
+
+@pytest.fixture
+def start_pool(own_cluster, workspace):
+    """A function that starts a cluster of three OSDs with one pool. It returns the cluster and the pool's images."""
+
+    def start(kind, groups=8, capacity="256M"):
+        cluster = own_cluster(osds=3, osd_options=("--capacity", capacity))
+        cluster.nacre("osd", "pool", "delete", "rbd", "rbd", "--yes-i-really-really-mean-it")
+        if kind == "erasure":
+            ErasurePool(cluster.nacre, "pool", groups=groups)
+        else:
+            cluster.create_pool("pool", groups)
+        wait_until_clean(cluster)
+        return cluster, Images(cluster, "pool", workspace)
+
+    return start
 
 
 @pytest.fixture(scope="module")

@@ -3,43 +3,24 @@
 import nbd
 import pytest
 from harness.disks import MIB, assert_same
-from harness.erasure import CHUNK, ErasurePool
-from harness.images import Images, connect
+from harness.erasure import CHUNK
+from harness.images import connect
 from harness.osd_disks import corrupt
 from harness.processes import wait_until
-from harness.repairs import BLOCK, OBJECT, Disk, Filler, check_stores, destroy, stop_osds
+from harness.repairs import (
+    BLOCK,
+    OBJECT,
+    Disk,
+    Filler,
+    check_stores,
+    destroy,
+    states,
+    stop_osds,
+    used,
+    wait_until_clean,
+)
 
 BOTH_KINDS = pytest.mark.parametrize("kind", ["replicated", "erasure"])
-
-
-@pytest.fixture
-def start(own_cluster, workspace):
-    """A function that starts a cluster of three OSDs with one pool. It returns the cluster and the pool's images."""
-
-    def start(kind, groups=8, capacity="256M"):
-        cluster = own_cluster(osds=3, osd_options=("--capacity", capacity))
-        cluster.nacre("osd", "pool", "delete", "rbd", "rbd", "--yes-i-really-really-mean-it")
-        if kind == "erasure":
-            ErasurePool(cluster.nacre, "pool", groups=groups)
-        else:
-            cluster.create_pool("pool", groups)
-        wait_until_clean(cluster)
-        return cluster, Images(cluster, "pool", workspace)
-
-    return start
-
-
-def states(cluster):
-    return [group["state"] for group in cluster.nacre.json("pg", "ls-by-pool", "pool")["pg_stats"]]
-
-
-def wait_until_clean(cluster):
-    wait_until("the pool is clean", lambda: all(state == "active+clean" for state in states(cluster)))
-
-
-def used(cluster, osd):
-    """The bytes of an OSD's data, as its store counts them."""
-    return next(node["kb_used"] for node in cluster.nacre.json("osd", "df")["nodes"] if node["id"] == osd) * 1024
 
 
 def with_history(images, snapshots=12):
@@ -54,8 +35,8 @@ def with_history(images, snapshots=12):
 
 
 @BOTH_KINDS
-def test_new_disk_takes_the_space_of_the_one_that_it_replaces(start, kind):
-    cluster, images = start(kind)
+def test_new_disk_takes_the_space_of_the_one_that_it_replaces(start_pool, kind):
+    cluster, images = start_pool(kind)
     disk, versions = with_history(images)
     cluster.restart("osd.1")
     wait_until_clean(cluster)
@@ -73,8 +54,8 @@ def test_new_disk_takes_the_space_of_the_one_that_it_replaces(start, kind):
 
 
 @pytest.mark.long
-def test_blocks_that_no_snapshot_shares_are_overwritten_on_full_osds(start):
-    cluster, images = start("replicated", capacity="128M")
+def test_blocks_that_no_snapshot_shares_are_overwritten_on_full_osds(start_pool):
+    cluster, images = start_pool("replicated", capacity="128M")
     disk = Disk.create(images)
     snapshot = disk.snapshot("s")
     disk.write_at(0, MIB)
@@ -86,8 +67,8 @@ def test_blocks_that_no_snapshot_shares_are_overwritten_on_full_osds(start):
 
 @pytest.mark.long
 @BOTH_KINDS
-def test_disk_that_is_too_small_stops_neither_osds_nor_clients(start, kind):
-    cluster, images = start(kind)
+def test_disk_that_is_too_small_stops_neither_osds_nor_clients(start_pool, kind):
+    cluster, images = start_pool(kind)
     disk = Disk.create(images)
     Disk.create(images, "filler", (192 if kind == "erasure" else 96) * MIB)
     destroy(cluster, 2)
@@ -103,8 +84,8 @@ def test_disk_that_is_too_small_stops_neither_osds_nor_clients(start, kind):
 
 
 @pytest.mark.long
-def test_overwrites_do_not_fill_a_keeper_whose_rebuild_has_stopped(start):
-    cluster, images = start("erasure", capacity="512M")
+def test_overwrites_do_not_fill_a_keeper_whose_rebuild_has_stopped(start_pool):
+    cluster, images = start_pool("erasure", capacity="512M")
     disk = Disk.create(images, size=192 * MIB)
     destroy(cluster, 2)
     cluster.start_osd(2, "--capacity", "96M")
@@ -118,8 +99,8 @@ def test_overwrites_do_not_fill_a_keeper_whose_rebuild_has_stopped(start):
 
 @pytest.mark.long
 @BOTH_KINDS
-def test_full_osd_that_has_missed_writes_blocks_no_read(start, kind):
-    cluster, images = start(kind)
+def test_full_osd_that_has_missed_writes_blocks_no_read(start_pool, kind):
+    cluster, images = start_pool(kind)
     destroy(cluster, 2)
     cluster.start_osd(2, "--capacity", "96M")
     for other in (0, 1):
@@ -145,8 +126,8 @@ def damage(cluster, osd, disk, offset):
 
 
 @pytest.mark.long
-def test_copies_with_different_bad_blocks_repair_each_other(start):
-    cluster, images = start("replicated", groups=1)
+def test_copies_with_different_bad_blocks_repair_each_other(start_pool):
+    cluster, images = start_pool("replicated", groups=1)
     disk = Disk.create(images)
     snapshot = disk.snapshot("s")
     disk.write_at(OBJECT + 3 * BLOCK, BLOCK)
@@ -159,8 +140,8 @@ def test_copies_with_different_bad_blocks_repair_each_other(start):
 
 
 @pytest.mark.long
-def test_bad_dead_block_during_a_rebuild_costs_nothing(start):
-    cluster, images = start("erasure", groups=1)
+def test_bad_dead_block_during_a_rebuild_costs_nothing(start_pool):
+    cluster, images = start_pool("erasure", groups=1)
     disk = Disk.create(images)
     first, second, _ = cluster.nacre.json("osd", "map", "pool", "any")["up"]
     damage(cluster, first, disk, OBJECT + 2 * BLOCK)
@@ -176,9 +157,9 @@ def test_bad_dead_block_during_a_rebuild_costs_nothing(start):
 
 
 @pytest.mark.long
-def test_bad_block_under_many_snapshots_fills_no_osd(start):
+def test_bad_block_under_many_snapshots_fills_no_osd(start_pool):
     """A copy of the object for each snapshot would not fit."""
-    cluster, images = start("erasure", groups=1, capacity="96M")
+    cluster, images = start_pool("erasure", groups=1, capacity="96M")
     nacre, disk, offset = cluster.nacre, Disk.create(images), OBJECT + 2 * BLOCK
     group = nacre.json("pg", "ls-by-pool", "pool")["pg_stats"][0]["pgid"]
     first, _, last = nacre.json("osd", "map", "pool", "any")["up"]
@@ -202,8 +183,8 @@ def test_bad_block_under_many_snapshots_fills_no_osd(start):
 
 @pytest.mark.long
 @BOTH_KINDS
-def test_only_the_unreadable_block_is_given_up(start, kind):
-    cluster, images = start(kind, groups=1)
+def test_only_the_unreadable_block_is_given_up(start_pool, kind):
+    cluster, images = start_pool(kind, groups=1)
     nacre, disk, offset = cluster.nacre, Disk.create(images), OBJECT + 2 * BLOCK
     group = nacre.json("pg", "ls-by-pool", "pool")["pg_stats"][0]["pgid"]
     first, *others = nacre.json("osd", "map", "pool", "any")["up"]
@@ -229,8 +210,8 @@ def test_only_the_unreadable_block_is_given_up(start, kind):
 
 
 @pytest.mark.long
-def test_older_version_is_deleted_only_after_a_warning(start, workspace):
-    cluster, images = start("replicated", groups=1)
+def test_older_version_is_deleted_only_after_a_warning(start_pool, workspace):
+    cluster, images = start_pool("replicated", groups=1)
     nacre, disk = cluster.nacre, Disk.create(images)
     group, name = nacre.json("pg", "ls-by-pool", "pool")["pg_stats"][0]["pgid"], disk.object_at(OBJECT)
     # A client's watch would change the image's header, which would then be lost, too.

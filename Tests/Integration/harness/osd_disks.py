@@ -32,5 +32,5 @@ def invert_block(path, block):
         position = store.find(block)
         assert position >= 0, f"{path} does not have the block"
         while position >= 0:
-            store[position : position + BLOCK] = bytes(255 - byte for byte in block)
-            position = store.find(block, position + BLOCK)
+            store[position : position + len(block)] = bytes(255 - byte for byte in block)
+            position = store.find(block, position + len(block))

@@ -40,9 +40,14 @@ class Disk:
                 handle.pwrite(data, offset)
 
     def write_at(self, offset, length):
-        self.content[offset : offset + length] = data = self.random.randbytes(length)
+        self.write_all([(offset, self.random.randbytes(length))])
+
+    def write_all(self, writes):
+        """Takes pairs of an offset and data. A write that fails must change nothing."""
         with connect(self.images.uri(self.name)) as handle:
-            handle.pwrite(data, offset)
+            for offset, data in writes:
+                handle.pwrite(data, offset)
+                self.content[offset : offset + len(data)] = data
 
     def discard(self, offset, length):
         with connect(self.images.uri(self.name)) as handle:
@@ -93,6 +98,19 @@ class Filler:
         with connect(self.uri) as handle:
             for number in range(self.written):
                 assert_same(handle.pread(MIB, number * MIB), random_bytes(MIB, number))
+
+
+def states(cluster):
+    return [group["state"] for group in cluster.nacre.json("pg", "ls-by-pool", "pool")["pg_stats"]]
+
+
+def wait_until_clean(cluster):
+    wait_until("the pool is clean", lambda: all(state == "active+clean" for state in states(cluster)))
+
+
+def used(cluster, osd):
+    """The bytes of an OSD's data, as its store counts them."""
+    return next(node["kb_used"] for node in cluster.nacre.json("osd", "df")["nodes"] if node["id"] == osd) * 1024
 
 
 def stop_osds(cluster, *numbers):

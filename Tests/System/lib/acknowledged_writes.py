@@ -7,6 +7,8 @@
   acknowledged_writes.py check STATE URI
       reads everything back; exit status 1, and a line for each loss, when an acknowledged write is not there
 
+With --compression, which both must get, the data shrinks to about half, and the writer continues after ENOSPC.
+
 The image is a set of slots of three sizes; the largest straddle blocks and objects. Behind them it is filled from one end to
 the other, as when an image is copied, which makes stores grow. A slot has one request in flight at a time, a new version with
 each. A write whose reply came must read back whole. A write whose reply never came may have
@@ -42,11 +44,14 @@ def slots():
     return [(start + i * size, size) for start, size, count in ZONES for i in range(count)]
 
 
-def content(slot, version, size):
+def content(slot, version, size, is_half_random):
     """What version `version` of a slot holds; version 0 and every zeroing version hold zeroes."""
     if version == 0 or version % ZERO_EVERY == 0:
         return bytes(size)
     line = struct.pack(">QQ", slot << 32 | 0x4E61, version * 0x9E3779B97F4A7C15 % (1 << 64))
+    if is_half_random:
+        dice, half = random.Random(line), SECTOR // 2
+        return b"".join(line * (half // len(line)) + dice.randbytes(half) for _ in range(size // SECTOR))
     return line * (size // len(line))
 
 
@@ -86,12 +91,12 @@ def write(args):
     zone_of = [range(0, 1024), range(4096, 4096 + 128), range(4352, 4352 + 32)]
     to_fill = iter([slot for slot in FILLED if slot not in state.slots])
     busy = {}
-    acknowledged = 0
+    acknowledged = without_space = 0
     refused = []
     deadline = time.monotonic() + args.seconds
 
     def finish(slot, version, error):
-        nonlocal acknowledged
+        nonlocal acknowledged, without_space
         busy.pop(slot)
         if error.value == 0:
             acknowledged += 1
@@ -99,6 +104,8 @@ def write(args):
                 print("ready: the first write is acknowledged", flush=True)
             known = state[slot]
             known["acked"], known["doubt"], known["read"] = version, [], None
+        elif error.value == errno.ENOSPC and args.compression:
+            without_space += 1
         elif error.value not in GONE:
             refused.append(error.value)
         return 1
@@ -120,7 +127,8 @@ def write(args):
         if version % ZERO_EVERY == 0:
             handle.aio_zero(size, offset, completion=done)
         else:
-            handle.aio_pwrite(nbd.Buffer.from_bytearray(bytearray(content(slot, version, size))), offset, completion=done)
+            data = content(slot, version, size, args.compression)
+            handle.aio_pwrite(nbd.Buffer.from_bytearray(bytearray(data)), offset, completion=done)
 
     ended = "by itself"
     try:
@@ -136,7 +144,8 @@ def write(args):
     if refused:
         ended = f"with error {refused[0]}"
     state.save()
-    print(f"{acknowledged} writes acknowledged, {sum(1 for s in state.slots.values() if s['doubt'])} slots in doubt, "
+    print(f"{acknowledged} writes acknowledged, {without_space} without space, "
+          f"{sum(1 for s in state.slots.values() if s['doubt'])} slots in doubt, "
           f"{sum(1 for slot in FILLED if slot in state.slots)} MiB filled, ended {ended}", flush=True)
 
 
@@ -149,7 +158,7 @@ def check(args):
         known = state.slots[slot]
         offset, size = places[slot]
         data = bytes(handle.pread(size, offset))
-        allowed = [content(slot, v, size) for v in [known["acked"], *known["doubt"]]]
+        allowed = [content(slot, v, size, args.compression) for v in [known["acked"], *known["doubt"]]]
         wrong = None
         if data != allowed[0]:
             for at in range(0, size, SECTOR):
@@ -178,6 +187,7 @@ def main():
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--depth", type=int, default=16)
     parser.add_argument("--seconds", type=float, default=60)
+    parser.add_argument("--compression", action="store_true")
     args = parser.parse_args()
     {"write": write, "check": check}[args.what](args)
 

@@ -26,6 +26,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--only", type=lambda text: text.split(","))
     parser.add_argument("--convert", action="store_true")
     parser.add_argument("--erasure", type=erasure_code, nargs="?", const=(2, 2))
+    parser.add_argument("--compression", choices=("lz4", "zstd"), nargs="?", const="lz4")
     parser.add_argument("--full", action="store_true")
     parser.add_argument("--negative", action="store_true")
     parser.add_argument("--keep", action="store_true")
@@ -33,10 +34,13 @@ def parse_arguments() -> argparse.Namespace:
     args = parser.parse_args()
     if args.erasure and args.convert:
         parser.error("the stores of --convert are too old for --erasure: give one of them")
+    if args.compression and args.convert:
+        parser.error("the stores of --convert are too old for --compression: give one of them")
     if args.full and (args.convert or args.negative):
         parser.error("--full works with neither --convert nor --negative: give one of them")
     faults = FULL_FAULTS if args.full else list(FAULTS)
-    args.only = args.only or [name for name in faults if args.erasure or name != "fold"]
+    applies = {"fold": args.erasure, "recompress": args.compression}
+    args.only = args.only or [name for name in faults if applies.get(name, True)]
     if unknown := set(args.only) - set(faults):
         parser.error(f"--only: no {', '.join(sorted(unknown))}; there are {', '.join(faults)}")
     if args.seed is None:

@@ -18,13 +18,15 @@ FIO_JOB_BYTES = 24 << 20
 class Fio:
     """Each pass writes the whole image in a new order, and then verifies it."""
 
-    def __init__(self, workspace: Workspace, uri: str, seed: int) -> None:
+    def __init__(self, workspace: Workspace, uri: str, seed: int, is_compressible: bool) -> None:
         # Jobs are threads, because processes would outlive a killed fio.
         options = f"""
             --name=checked --thread --ioengine=nbd --uri={uri} --rw=randwrite --bssplit=4k/50:12k/20:64k/20:256k/10
             --size={FIO_JOB_BYTES} --offset_increment={FIO_JOB_BYTES} --numjobs={FIO_JOBS} --iodepth=8
             --verify=crc32c --verify_fatal=1 --group_reporting --randrepeat=1
         """
+        if is_compressible:
+            options += "--buffer_compress_percentage=50"
         self.passes = 0
         self._command = Command(workspace, "fio", *options.split())
         self._seed = seed

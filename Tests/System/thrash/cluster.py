@@ -1,11 +1,13 @@
 """The harness's cluster, with OSDs whose disks can be replaced."""
 
 import os
+import random
 import re
 from collections.abc import Callable
 from typing import Any
 
 from harness.cluster import Cluster
+from harness.compression import enable_compression, half_random, wait_until_compressed
 from harness.erasure import ErasurePool
 from harness.processes import Process, Result, wait_until
 from harness.workspace import Workspace
@@ -68,6 +70,7 @@ class ThrashCluster(Cluster):
         super().__init__(workspace, monitors, is_encrypted=False, osds=len(capacities))
         self.all_osds = [OSD(self, slot, capacity) for slot, capacity in enumerate(capacities)]
         self.pool = "rbd"
+        self.is_compressed = False
         self._down_out = down_out
 
     @property
@@ -107,6 +110,19 @@ class ThrashCluster(Cluster):
             self.rbd("pool", "init", name)
         else:
             self.create_pool(name, pg_num)
+
+    def compress_pool(self, algorithm: str) -> None:
+        enable_compression(self.nacre, self.pool, algorithm)
+        self.is_compressed = True
+
+    def finish_compression(self) -> None:
+        if self.is_compressed:
+            self.nacre("osd", "pool", "set", self.pool, "compression_mode", "force")
+            wait_until_compressed(self.nacre, self.pool)
+
+    def new_data(self, rng: random.Random, size: int) -> bytes:
+        """Data that the pool can compress, if it does that."""
+        return half_random(rng, size) if self.is_compressed else rng.randbytes(size)
 
     def pgs(self) -> list[dict[str, Any]]:
         return list(self.nacre.json("pg", "dump")["pg_stats"])

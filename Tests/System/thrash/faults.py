@@ -260,6 +260,19 @@ class Thrasher:
         self.log(f"scrub of the pool: {(result.stdout + result.stderr).strip()}")
         return result.returncode == 0
 
+    def recompress(self) -> bool:
+        if not self.cluster.monitor.is_running:
+            return False
+        settings = {
+            "mode": ("none", "force", "force"),
+            "algorithm": ("lz4", "zstd"),
+            "required_ratio": ("0.4", "0.875"),
+        }
+        name = self.rng.choice(list(settings))
+        value = self.rng.choice(settings[name])
+        self.log(f"compression_{name} becomes {value}")
+        return self.cluster.nacre.succeeds("osd", "pool", "set", self.cluster.pool, f"compression_{name}", value)
+
     def destroy(self) -> bool:
         """Replaces a disk as an administrator does: marks it out, and waits for `safe-to-destroy`."""
         if (
@@ -421,4 +434,5 @@ FAULTS: dict[str, tuple[int, Callable[[Thrasher], bool]]] = {
     "weights": (6, Thrasher.change_weights),
     "rest": (4, Thrasher.rest),
     "fold": (8, Thrasher.fold),
+    "recompress": (8, Thrasher.recompress),
 }

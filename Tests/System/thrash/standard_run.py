@@ -55,10 +55,12 @@ class StandardRun(Run):
             cluster.nacre("config", "set", "mon", "mon_level_delay", int(args.seconds / 8))
         if args.erasure:
             cluster.replace_pool("coded", 32, args.erasure)
+        if args.compression:
+            cluster.compress_pool(args.compression)
         model_uri = cluster.create_image(f"{cluster.pool}/model", "96M")
         fio_uri = cluster.create_image(f"{cluster.pool}/fio", f"{FIO_JOBS * FIO_JOB_BYTES}B")
         self.model = ModelClient(workspace, model_uri, args.seed)
-        self.fio = Fio(workspace, fio_uri, args.seed)
+        self.fio = Fio(workspace, fio_uri, args.seed, cluster.is_compressed)
         self.thrasher = Thrasher(cluster, self.fio, self.model, self.rng, self.log, args.erasure)
         self.log(f"{len(cluster.all_osds)} OSDs, fio with {FIO_JOBS} jobs, and the model client")
 
@@ -79,6 +81,7 @@ class StandardRun(Run):
         self.fio.finish()
         self.model.execute("check")
         self.log("both clients have read back all their data")
+        self.cluster.finish_compression()
         self._read_every_copy()
         self.scrub()
         wait_strictly("health is OK", self._is_healthy, 30)

@@ -18,7 +18,7 @@ class Filler:
         self.cluster = cluster
         self.rng = rng
         self.spec = f"{cluster.pool}/filler"
-        self.data = rng.randbytes(MIB)
+        self.data = cluster.new_data(rng, MIB)
         self.writes: list[tuple[int, Request]] = []
         self.position = 0
         wait_strictly("the filler is created", self._create, REQUEST_TIMEOUT)

@@ -43,7 +43,7 @@ class Image:
 
     def write(self, blocks: range) -> None:
         """Returns soon, even if the write waits for space."""
-        data = {block: self._data.randbytes(BLOCK) for block in blocks}
+        data = {block: self.cluster.new_data(self._data, BLOCK) for block in blocks}
         request = self.connection.start_write(blocks.start * BLOCK, b"".join(data.values()))
         self.writes.append(Write(request, blocks, data))
         self.connection.has_ended(request, 0.2)

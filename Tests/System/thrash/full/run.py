@@ -44,6 +44,8 @@ class FullRun(Run):
         cluster = self.cluster
         cluster.start()
         cluster.replace_pool("small", PG_NUM, self.args.erasure)
+        if self.args.compression:
+            cluster.compress_pool(self.args.compression)
         self._set_automatic_steps("off")
         for limit in "pg_num_min", "pg_num_max":
             cluster.nacre("osd", "pool", "set", cluster.pool, limit, PG_NUM)
@@ -65,6 +67,7 @@ class FullRun(Run):
         faults.inject([name for name in self.args.only if name in FAULTS], self.args.seconds)
         self.log("the faults have ended")
         faults.heal()
+        self.cluster.finish_compression()
         workload.verify_images()
         self._set_automatic_steps("off")
         self._compare_space()

@@ -50,6 +50,7 @@ class SpaceCheck:
 def measure(cluster: ThrashCluster) -> dict[OSD, int]:
     """Stops the OSDs meanwhile, because a running store also counts units that wait to be freed."""
     wait_strictly("PGs are clean and the used space is steady", lambda: is_at_rest(cluster), REST_TIMEOUT)
+    cluster.finish_compression()
     cluster.stop_osds()
     space = {osd: allocated_bytes(osd) for osd in cluster.all_osds}
     cluster.start_osds()
