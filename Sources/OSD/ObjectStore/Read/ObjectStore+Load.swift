@@ -12,14 +12,16 @@ import Wire
 extension ObjectStore {
     /// True if the store has what is needed in memory. Otherwise it loads this, and reports `.loaded` with the token.
     /// The data stays in memory while the owner handles that completion, unless the objects have changed in the
-    /// meantime.
+    /// meantime. With compression, a write may also wait here for space. The owner must ask again after each wait.
     public func load(_ need: StoreNeed, token: UInt64) -> Bool {
         guard stopReason == nil else { return true }
         do throws(StoreError) {
             if try !workingSet.checkOrPrefetch(need, nil), try !startLoad(Load(.owner(need, token: token))) {
                 return false
             }
-            return !rewriter.isActive || prepareWrite(need, token: token)
+            guard rewriter.isActive else { return true }
+            return !throttle.delay(need, token: token, committedLSN: journal.committedLSN)
+                && recoveryCompressor.prepare(need, token: token) { rewriter.policy(of: $0) }
         } catch {
             stop(error)
             return true

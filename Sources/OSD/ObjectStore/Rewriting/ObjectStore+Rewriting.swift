@@ -57,15 +57,6 @@ extension ObjectStore {
         closeBatchIfFull()
     }
 
-    /// False if a write must wait for space, or for its compressed form. `.loaded` then ends the wait.
-    func prepareWrite(_ need: StoreNeed, token: UInt64) -> Bool {
-        guard !throttle.delay(need, token: token, committedLSN: journal.committedLSN) else { return false }
-        guard case .recovery(let operations) = need, let object = operations.last?.object,
-            let policy = rewriter.policy(of: object)
-        else { return true }
-        return recoveryCompressor.prepare(operations, of: object, policy: policy, token: token)
-    }
-
     /// Writes a whole unit in compressed form, if that was prepared for it.
     func writePrepared(_ data: Bytes, to object: CachedObject, _ index: Int, _ batch: Batch) throws(StoreError) -> Bool
     {

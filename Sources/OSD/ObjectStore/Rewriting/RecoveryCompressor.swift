@@ -22,10 +22,10 @@ final class RecoveryCompressor<Device: BlockDevice> {
 
     var isIdle: Bool { arrivals.allSatisfy { $0.token == nil } }
 
-    /// Returns true if the writes to the object are prepared. Otherwise `complete` will return the token.
-    func prepare(_ operations: [Transaction.Operation], of object: ObjectID, policy: CompressionPolicy, token: UInt64)
-        -> Bool
-    {
+    /// Returns true if nothing is left to compress for the need. Otherwise `complete` will return the token.
+    func prepare(_ need: StoreNeed, token: UInt64, policy: (ObjectID) -> CompressionPolicy?) -> Bool {
+        guard case .recovery(let operations) = need, let object = operations.last?.object, let policy = policy(object)
+        else { return true }
         let size = StoreLimits.unitSize
         let goal = CompressionGoal(
             algorithm: policy.algorithm, maxBlocks: policy.maxBlocks(for: StoreLimits.blocksPerUnit))

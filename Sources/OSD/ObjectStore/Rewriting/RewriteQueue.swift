@@ -24,16 +24,18 @@ final class RewriteQueue<Keys: KeyValueStore> {
 
     private let metadata: MetadataView<Keys>
     private let capacity: Int
-    private var pools: [PoolID: TrackedPool] = [:]
+    private var pools: [PoolID: TrackedPool] = [:] {
+        didSet { if pools.count != trackedPools.count { trackedPools = pools.keys.sorted() } }
+    }
+    private(set) var trackedPools: [PoolID] = []
     private(set) var backlog = RewriteBacklog()
 
     init(metadata: MetadataView<Keys>, capacity: Int) { (self.metadata, self.capacity) = (metadata, capacity) }
 
-    var trackedPools: [PoolID] { pools.keys.sorted() }
     var needsScan: Bool { pools.values.contains { $0.needsScan } }
     var isScanDue: Bool { needsScan && backlog.readyCount < RewriteLimits.readyObjects && backlog.count < 2 * capacity }
 
-    func tracks(_ pool: PoolID) -> Bool { pools[pool] != nil }
+    func tracks(_ pool: PoolID) -> Bool { trackedPools.contains(pool) }
     func needsScan(_ pool: PoolID) -> Bool { pools[pool]?.needsScan == true }
 
     /// True until all objects of the pool have been listed for this policy.
@@ -95,12 +97,12 @@ final class RewriteQueue<Keys: KeyValueStore> {
 
     /// Records that a transaction changes or removes these units, which are loaded.
     func recordChange(of object: CachedObject, units: [Int], isWrite: Bool, _ writer: inout KeyBatchWriter) {
-        guard !units.isEmpty else { return }
+        guard !units.isEmpty, tracks(object.id.owningPool) else { return }
         let head = object.id.head, size = object.record?.size ?? 0
         var entry = backlog.find(head)
         if entry == nil {
             let isSingleBlock = size <= StoreLimits.blockSize && units == [0] && object.unit(0)?.isPacked == false
-            guard tracks(head.owningPool), !isSingleBlock else { return }
+            guard !isSingleBlock else { return }
             if backlog.count < capacity { entry = add(head) } else { pools[head.owningPool]?.hasOverflowed = true }
             writer.put(StoreKeys.rewrite(head), .empty)
         }

@@ -42,10 +42,10 @@ final class WriteThrottle<Device: BlockDevice, Keys: KeyValueStore> {
         case .record, .extents:
             return false
         case .write(let id, let offset, let length):
-            guard isSpaceShort, rewriter.tracks(id) else { return false }
+            guard rewriter.tracks(id), isSpaceShort else { return false }
             bytes = estimator.minBytesNeeded(toWrite: offset..<offset + length, of: id)
         case .operations(let operations):
-            guard isSpaceShort, isTracked(operations) else { return false }
+            guard isTracked(operations), isSpaceShort else { return false }
             bytes = estimator.minBytesNeeded(of: operations, inPlace: allocator.space.isFull)
         case .recovery(let operations):
             guard isSpaceShort || allocator.space.fullness > .ok, isTracked(operations) else { return false }

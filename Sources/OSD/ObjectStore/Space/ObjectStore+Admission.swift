@@ -32,8 +32,8 @@ extension ObjectStore {
         try estimator.growth(ofWriting: ranges, to: id)
     }
 
-    /// Whether enough units are free for the transaction, if it is submitted next. It may use all reserves, except that
-    /// new data leaves a few units to the rewriter.
+    /// Whether enough units are free for the transaction, if it is submitted next. It may use all reserves, except the
+    /// rewriter's. A discard leaves only one unit of that.
     public func hasSpace(for transaction: Transaction) -> Bool {
         allocator.space.units.free >= StoreLimits.safeFreeUnits || fits(transaction, leaving: rewriter.reservedUnits)
     }
@@ -47,7 +47,7 @@ extension ObjectStore {
 
     private func fits(_ transaction: Transaction, leaving units: Int) -> Bool {
         let (bytes, pieces) = transaction.spaceNeeded
-        let reserve = bytes > 0 ? UInt64(units * StoreLimits.unitSize) : 0
+        let reserve = UInt64((bytes > 0 ? units : min(units, pieces, 1)) * StoreLimits.unitSize)
         let needed = UInt64(bytes + pieces * 2 * StoreLimits.unitSize) + reserve
         if allocator.space.freeBytes >= needed || growUntilFree(needed) { return true }
         let inPlace = shouldOverwriteUnitsInPlace(transaction)
