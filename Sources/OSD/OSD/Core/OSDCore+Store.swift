@@ -15,11 +15,13 @@ extension OSDCore {
     /// To be called every second.
     func maintainStore() {
         if environment.nowMilliseconds >= conversionEnd { environment.store.allowConversion(false) }
-        let settings = reservations.settings
-        if let map { environment.store.setCompression(map.compressionPolicies, delaySeconds: settings.coldSeconds) }
+        let (store, settings) = (environment.store, reservations.settings)
+        if let map { store.setCompression(map.compressionPolicies, delaySeconds: settings.coldSeconds) }
         guard let hostMemory = environment.hostMemory else { return }
-        let target = settings.memory(forData: environment.store.usage.used, hostShare: hostMemory / UInt64(osdsOnHost))
-        environment.store.setCacheSize(Int(clamping: target - min(target, OSDLimits.memoryWithoutCaches)))
+        // The records of compressed units are four times as large.
+        let data = store.compressionUsage.reduce(store.usage.used) { $0 + 4 * $1.value.plainBytes }
+        let target = settings.memory(forData: data, hostShare: hostMemory / UInt64(osdsOnHost))
+        store.setCacheSize(Int(clamping: target - min(target, OSDLimits.memoryWithoutCaches)))
     }
 
     public func compresses(_ pool: PoolID) -> Bool { environment.store.compresses(pool) }

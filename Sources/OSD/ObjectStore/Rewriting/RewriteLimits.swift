@@ -20,6 +20,9 @@ enum RewriteLimits {
     static let minWorkPerSecond = 64
     static let workPerGroup = 4
     static let bytesPerRequest = 16 << 10
+    /// In a nearfull store, overwritten blocks must not pile up: the least work is higher, and the delay is short.
+    static let minWorkWhenNearfull = 2048
+    static let maxDelayWhenNearfull = 2
 
     /// Sparse units are emptied when gaps have grown by the compressed blocks divided by this, and by `minGapBlocks`.
     static let gapDivisor = 32
@@ -34,8 +37,9 @@ enum RewriteLimits {
     /// part of each. Writes wait when it is `allowedLag` units behind.
     static let examinedPerWrittenUnit = 2
     static let allowedLag = 64
-    /// After this many steps in a row that compressed in vain, no write waits for the rewriter to free space.
+    /// After this many compressing steps or seconds of work in vain, no write waits for the rewriter to free space.
     static let stepsWithoutGain = 64
+    static let secondsWithoutGain = 20
     /// Seconds for which data that was compressed for recovery waits for its transaction.
     static let recoverySeconds = 10
 }

@@ -1,11 +1,12 @@
 /// Makes the rewriter yield: the more requests the store serves, the less work a second allows.
 struct RewritePace {
+    private(set) var isNearfull = false
     private var requests = 0
     private var previousRequests = 0
     private var work = 0
 
     var allowsWork: Bool {
-        work < RewriteLimits.minWorkPerSecond
+        work < (isNearfull ? RewriteLimits.minWorkWhenNearfull : RewriteLimits.minWorkPerSecond)
             || work * max(requests, previousRequests) < RewriteLimits.workTimesRequests
     }
 
@@ -15,5 +16,7 @@ struct RewritePace {
 
     mutating func recordStep(groups: Int) { work += 1 + groups * RewriteLimits.workPerGroup }
 
-    mutating func secondPassed() { (previousRequests, requests, work) = (requests, 0, 0) }
+    mutating func secondPassed(isNearfull: Bool) {
+        (previousRequests, requests, work, self.isNearfull) = (requests, 0, 0, isNearfull)
+    }
 }

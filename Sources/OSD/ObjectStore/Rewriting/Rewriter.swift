@@ -28,7 +28,8 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
     private var rewrites = Deque<Rewrite>()
     private var pace = RewritePace()
     private var emptying = EmptyingSchedule()
-    private var stepsWithoutGain = 0
+    private var delaySeconds = 0
+    private var withoutGain = (steps: 0, seconds: 0)
     /// The last record with changes of the rewriter.
     private(set) var lastLSN: UInt64 = 0
     private var counts = StoreCounters()
@@ -60,7 +61,10 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
     var hasWork: Bool { queue.backlog.count > 0 || queue.needsScan || hasGapsToClose }
     var isWorking: Bool { queue.backlog.count > 0 && canWork }
     var examinedUnits: Int { queue.backlog.examinedUnits }
-    var mayFreeSpace: Bool { stepsWithoutGain < RewriteLimits.stepsWithoutGain && canWork && hasWork }
+    var mayFreeSpace: Bool {
+        withoutGain.steps < RewriteLimits.stepsWithoutGain && withoutGain.seconds < RewriteLimits.secondsWithoutGain
+            && canWork && hasWork
+    }
     /// The free units that writes must leave.
     var reservedUnits: Int { isActive ? RewriteLimits.reservedUnits : 0 }
 
@@ -101,8 +105,8 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
     // MARK: Events
 
     func configure(_ policies: [PoolID: CompressionPolicy], delaySeconds: Int) {
-        (self.policies, mustUpdatePools) = (policies, true)
-        queue.setDelay(seconds: delaySeconds)
+        (self.policies, self.delaySeconds, mustUpdatePools) = (policies, delaySeconds, true)
+        updateDelay()
         guard !policies.isEmpty else { return }
         isActive = true
         allocator.requestFormat7()
@@ -116,7 +120,13 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
             queue.listAllObjects()
         }
         queue.secondPassed()
-        pace.secondPassed()
+        pace.secondPassed(isNearfull: allocator.space.fullness > .ok)
+        withoutGain.seconds = hasWork && pace.isNearfull ? withoutGain.seconds + 1 : 0
+        updateDelay()
+    }
+
+    private func updateDelay() {
+        queue.setDelay(seconds: pace.isNearfull ? min(delaySeconds, RewriteLimits.maxDelayWhenNearfull) : delaySeconds)
     }
 
     @inline(__always)
@@ -187,7 +197,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
         guard !step.isEmpty else { return }
         for user in step.flatMap(\.group.users) { user.object.pins += 1 }
         rewrites = Deque(step)
-        stepsWithoutGain += 1
+        withoutGain.steps += 1
         let tasks = step.map(\.task)
         device.compute({ for task in tasks { task.run() } }, tag: IOTag(.rewrite, 0))
     }
@@ -212,7 +222,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
             guard task.result != nil || rewrite.movesPlain else { continue }
             let blocks = task.result?.layout.storedBlocks ?? group.blocks.nonzeroBitCount
             precondition(blocks <= group.storedBlocks, "\(group.storedBlocks) blocks become \(blocks)")
-            if blocks < group.storedBlocks || rewrite.empties { stepsWithoutGain = 0 }
+            if blocks < group.storedBlocks || rewrite.empties { withoutGain = (0, 0) }
             allocator.fillsSparseUnits = !rewrite.empties || allocator.space.units.free <= reservedUnits
             defer { allocator.fillsSparseUnits = true }
             try relocate(group, task)
