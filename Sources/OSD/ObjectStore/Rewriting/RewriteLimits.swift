@@ -33,10 +33,10 @@ enum RewriteLimits {
     static let reservedUnits = 4
     /// Space is short from this many bytes below the limit for clients.
     static let shortageMarginBytes: UInt64 = 16 << 20
-    /// While space is short, the rewriter must examine this many units for each one written, because it frees only a
-    /// part of each. Writes wait when it is `allowedLag` units behind.
-    static let examinedPerWrittenUnit = 2
-    static let allowedLag = 64
+    /// While space is short, the rewriter must examine this many units for each one written, because it may free
+    /// only an eighth of each. Writes wait when it is `allowedLag` units behind.
+    static let examinedPerWrittenUnit = 8
+    static let allowedLag = 256
     /// After this many compressing steps or seconds of work in vain, no write waits for the rewriter to free space.
     static let stepsWithoutGain = 64
     static let secondsWithoutGain = 20
