@@ -64,6 +64,24 @@ import Wire
         #expect(try harness.findings() == [])
     }
 
+    @Test(arguments: [10, 3]) func scatteredOverwritesLeaveFewGaps(oneIn: Int) throws {
+        let objects = (0..<16).map { ObjectID(pool: PoolID(1), hash: 5, name: ObjectName("disk\($0)")) }
+        var harness = try compressed(objects, units: 16)
+        let blocks = (0..<4096).shuffled(using: &harness.chooser).prefix(4096 / oneIn)
+        for start in stride(from: 0, to: blocks.count, by: 32) {
+            let writes: [Transaction.Operation] = blocks[start...].prefix(32).map {
+                .write(objects[$0 / 256], offset: UInt64($0 % 256 * 4096), data: harness.workload.bytes(4096))
+            }
+            try harness.submit(Transaction(writes))
+            try harness.settle()
+            (harness.states, harness.submitted, harness.committed) = (harness.states.suffix(1), 0, 0)
+        }
+        harness.compress(CompressionPolicy())
+        try harness.settleRewriting()
+        #expect(try Int(harness.store.usage.used) <= harness.store.allocatedBytes(of: objects) * 6 / 5)
+        try harness.compareRunning()
+    }
+
     @Test func versionsShareSingleBlocks() throws {
         var harness = try compressed([head])
         let clone = head.at(SnapID(1))
