@@ -168,7 +168,11 @@ public struct Images: Sendable {
         try ImageSpec.checkName(name)
         guard let claim = try await claim(name) else { throw .notFound(displayName(name)) }
         if claim.isCreating, actor != .creator(id: claim.id) { try requireAllowed(.lookUp, on: name, in: .incomplete) }
-        guard let header = try await header(of: claim.id, name) else { throw .incomplete(displayName(name)) }
+        guard let header = try await header(of: claim.id, name) else {
+            // A migration or a removal may have ended between the two reads.
+            guard try await self.claim(name)?.id == claim.id else { return try await self.info(name) }
+            throw .incomplete(displayName(name))
+        }
         let info = ImageInfo(name: name, id: claim.id, header: header)
         try require(.lookUp, on: info)
         return info
