@@ -106,13 +106,14 @@ struct HostSetup: ReadableReport {
     }
 
     /// The host derives a key for each subsystem. The kernel takes any key that it finds, so older ones must go.
+    /// They go last, because a path that reconnects without any key may be given up.
     private func installation(of key: String) -> String {
         """
         for nqn in \(([Self.discovery] + disks.map(\.subsystem)).joined(separator: " ")); do
           name="NVMe1R01 \(host) $nqn "
-          grep -F "$name" /proc/keys | while read -r id _; do keyctl unlink "0x$id" %:.nvme || true; done
           (umask 077; touch \(Self.keyFile)); sed -i "/^$name/d" \(Self.keyFile)
-          nvme check-tls-key --insert --identity=1 --hostnqn=\(host) --subsysnqn=$nqn --keyfile=\(Self.keyFile) --keydata=\(key)
+          new=$(nvme check-tls-key --insert --identity=1 --hostnqn=\(host) --subsysnqn=$nqn --keyfile=\(Self.keyFile) --keydata=\(key))
+          grep -F "$name" /proc/keys | grep -v "^${new##* }" | while read -r id _; do keyctl unlink "0x$id" %:.nvme || true; done
         done
         """
     }
