@@ -60,10 +60,13 @@ import Wire
         #expect(try set("mode", "on", world).errno == EINVAL)
         #expect(try set("algorithm", "snappy", world).message.hasSuffix("give lz4 or zstd"))
         #expect(try set("max_blob_size", "8192", world).errno == EOPNOTSUPP)
-        for ratio in ["1.01", "-0.1", "nan", "inf", "half"] {
+        for ratio in ["1.01", "0.06", "-0.1", "nan", "inf", "half"] {
             #expect(try set("required_ratio", ratio, world).errno == EINVAL)
         }
         #expect(world.map.pools == before)
+        let global = try world.run(
+            "config set", ["who": "osd", "name": "bluestore_compression_mode", "value": "force"])
+        #expect(global.errno == ENOENT && global.message.hasSuffix("compression_mode of each pool"))
     }
 
     @Test func settingsWaitForTheirLevel() throws {

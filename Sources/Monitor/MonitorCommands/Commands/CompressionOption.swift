@@ -9,6 +9,8 @@ enum CompressionOption: String, CaseIterable {
     case ratio = "compression_required_ratio"
 
     private static let scale = Double(CompressionPolicy.millionths.upperBound)
+    /// A unit of 16 blocks takes at least one.
+    private static let lowestRatio = 1.0 / 16
 
     func text(in settings: PoolCompression) -> String {
         switch self {
@@ -62,10 +64,10 @@ enum CompressionOption: String, CaseIterable {
 
     /// As in Ceph, 0 stands for the default.
     private func parseRatio(_ value: String) throws(CommandFailure) -> UInt32 {
-        guard let ratio = Double(value), (0...1).contains(ratio) else {
-            throw refusal(of: value, expected: "a number from 0 to 1")
+        guard let ratio = Double(value), ratio == 0 || (Self.lowestRatio...1).contains(ratio) else {
+            throw refusal(of: value, expected: "a number from \(Self.lowestRatio) to 1")
         }
-        return ratio == 0 ? CompressionPolicy().requiredMillionths : max(1, UInt32((ratio * Self.scale).rounded()))
+        return ratio == 0 ? CompressionPolicy().requiredMillionths : UInt32((ratio * Self.scale).rounded())
     }
 
     private func refusal(of value: String, expected: String) -> CommandFailure {

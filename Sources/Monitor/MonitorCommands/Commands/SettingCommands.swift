@@ -254,6 +254,10 @@ extension SettingCommands {
 
     static func option(named name: String) throws(CommandFailure) -> DaemonOption {
         guard let option = DaemonOption.named(name) else {
+            if let variable = CompressionOption.allCases.map(\.rawValue).first(where: name.hasSuffix) {
+                throw CommandFailure(
+                    ENOENT, "there is no option '\(Text.short(name))': set the variable \(variable) of each pool")
+            }
             // Compares only the first characters. A name longer than any option is not a typo, and the time grows with
             // the square of the length.
             let typed = name.prefix(64)
