@@ -315,23 +315,10 @@ extension ObjectStore {
         try store(&unit, in: object, index, batch)
     }
 
-    enum Content {
-        case bytes(Bytes)
-        case zeros(Int)
-
-        var count: Int {
-            switch self {
-            case .bytes(let bytes): bytes.count
-            case .zeros(let count): count
-            }
-        }
-    }
-
     /// Journals one block with `content` merged into it at `within`.
     private func writeBlock(
         _ object: CachedObject, _ unit: inout UnitRecord, _ index: Int, _ block: Int, from within: Int,
-        _ content: Content,
-        _ batch: Batch
+        _ content: BlockContent, _ batch: Batch
     ) throws(StoreError) {
         let reference = recent.nextJournalBlock()
         let target = reference.bytes
@@ -364,5 +351,18 @@ extension ObjectStore {
         batch.blocks.append(Batch.Block(entry: BlockEntry(block: finalBlock, checksum: checksum), content: content))
         recent.add(content, at: finalBlock, batch)
         invalidateBlock(at: finalBlock)
+    }
+}
+
+/// The new bytes for a block, or for a part of it.
+private enum BlockContent {
+    case bytes(Bytes)
+    case zeros(Int)
+
+    var count: Int {
+        switch self {
+        case .bytes(let bytes): bytes.count
+        case .zeros(let count): count
+        }
     }
 }
