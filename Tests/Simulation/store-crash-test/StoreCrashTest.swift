@@ -22,7 +22,7 @@ struct StoreCrashTest {
     var variant = Variant.plain
     var acknowledged: UInt64 = 0
     var options = StoreOptions()
-    /// A store begins in format 5, and is converted after so many transactions.
+    /// A plain store begins in format 5, and is converted after so many transactions.
     private static let convertsAfter: UInt64 = 500
 
     static func main() {
@@ -78,7 +78,7 @@ struct StoreCrashTest {
             options.journalSize = 1 << 20
             options.growth = 4 << 20
             options.capacity = ByteCount(UInt64(variant.capacity))
-            options.hasNewestFormat = variant == .full
+            options.hasNewestFormat = variant != .plain
             let identity = StoreIdentity(
                 cluster: UniqueID(high: 1, low: 2), osd: OSDID(3), store: UniqueID(high: 5, low: seed))
             try storeDirectory.format(identity, options: options)

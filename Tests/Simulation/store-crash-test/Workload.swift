@@ -44,7 +44,7 @@ struct Workload {
     private static let largest = 320 << 10
     private static let fillerSize = 128 << 10
     /// With compression, so many transactions in a row prefer one object. Meanwhile the others are rewritten.
-    private static let burst: UInt64 = 48
+    private static let burst: UInt64 = 128
 
     private let variant: Variant
     private let seed: UInt64
@@ -85,7 +85,7 @@ struct Workload {
     }
 
     private mutating func operation(_ number: UInt64) -> Transaction.Operation {
-        let isAny = variant == .plain || random.number(below: 16) == 0
+        let isAny = variant == .plain || random.number(below: 32) == 0
         let index = isAny ? random.number(below: Self.heads.count) : Int(number / Self.burst) % Self.heads.count
         let object = Self.heads[index]
         let clone = Self.clones[random.number(below: Self.clones.count)]
