@@ -1,0 +1,237 @@
+import ObjectStore
+import Simulation
+import Storage
+import Testing
+import Wire
+
+private let unit = StoreLimits.unitSize
+private let pool = PoolID(1)
+
+private func object(_ number: Int) -> ObjectID {
+    ObjectID(pool: pool, hash: UInt32(number), name: ObjectName("data\(number)"))
+}
+
+extension Harness {
+    fileprivate var saved: CompressionUsage { store.compressionUsage[pool] ?? CompressionUsage() }
+
+    fileprivate mutating func commit(_ operations: Transaction.Operation...) throws {
+        try submit(Transaction(operations))
+        try settle()
+        (states, submitted, committed) = (states.suffix(1), 0, 0)
+    }
+
+    fileprivate mutating func write(_ number: Int, at offset: Int = 0, _ count: Int) throws {
+        try commit(.write(object(number), offset: UInt64(offset), data: workload.bytes(count)))
+    }
+
+    fileprivate mutating func pass(seconds: Int) throws {
+        for _ in 0..<seconds {
+            store.secondPassed()
+            try settle()
+        }
+    }
+
+    /// Writes as a primary does. The device works only while the write waits. False for ENOSPC.
+    fileprivate mutating func order(_ number: Int, at offset: Int, _ count: Int) throws -> Bool {
+        let write = Transaction([.write(object(number), offset: UInt64(offset), data: workload.bytes(count))])
+        for _ in 0..<100 {
+            if store.load(.operations(write.operations), token: 7) {
+                guard store.admits(write) else { return false }
+                try submit(write)
+                return true
+            }
+            for _ in 0..<100 where !store.isIdle { try pass(seconds: 1) }
+            try #require(store.isIdle)
+            (states, submitted, committed) = (states.suffix(1), 0, 0)
+        }
+        throw Failure("a write waits forever")
+    }
+
+    fileprivate mutating func verify() throws {
+        try compareRunning()
+        #expect(try findings() == [])
+    }
+}
+
+/// When units are compressed, and how their space comes back.
+@Suite struct RewriterTests {
+    private func store(delay: Int = 0, capacity: UInt64 = 32 << 20) throws -> Harness {
+        var harness = try Harness(seed: baseSeed, journal: 2 << 20, deferred: 0, capacity: capacity, isNewest: true)
+        harness.workload.isCompressible = true
+        harness.compress(CompressionPolicy(), delay: delay)
+        try harness.settleRewriting()
+        return harness
+    }
+
+    @Test func hotUnitWaitsWhileItsNeighboursAreCompressed() throws {
+        var harness = try store(delay: 3)
+        try harness.write(0, 4 * unit)
+        for second in 0..<10 {
+            if second < 3 { #expect(harness.saved == CompressionUsage(pendingBytes: UInt64(4 * unit))) }
+            try harness.write(0, 4096)
+            try harness.pass(seconds: 1)
+        }
+        #expect(harness.saved.plainBytes == 3 * unit && harness.saved.pendingBytes == unit)
+        try harness.settleRewriting()
+        #expect(harness.saved.plainBytes == 4 * unit && harness.store.counters.rewrittenUnits == 4)
+        let records = harness.store.counters.records
+        try harness.pass(seconds: 20)
+        #expect(harness.store.counters.records == records)
+    }
+
+    @Test func workSurvivesRestartsAndASmallBacklog() throws {
+        var harness = try store(delay: 5)
+        harness.options.rewriteBacklogObjects = 2
+        for number in 0..<24 {
+            if number % 8 == 4 { try harness.crash() }
+            try harness.write(number % 12, at: number / 12 * unit, unit)
+        }
+        try harness.settleRewriting()
+        #expect(harness.saved.plainBytes == 24 * unit)
+        try harness.verify()
+    }
+
+    @Test func rejectedUnitIsTriedAgainOnlyAfterAChange() throws {
+        var harness = try store()
+        harness.workload.isCompressible = false
+        try harness.write(0, 4 * unit)
+        try harness.settleRewriting()
+        #expect(harness.store.counters.rejectedUnits == 4 && harness.store.counters.rewrittenUnits == 0)
+        try harness.crash()
+        for operation in [.clone(object(0), to: object(0).at(SnapID(1))), .remove(object(0).at(SnapID(1)))]
+            as [Transaction.Operation]
+        {
+            try harness.commit(operation)
+            try harness.settleRewriting()
+        }
+        #expect(harness.store.counters.mergeReads == 0)
+        try harness.write(0, 4096)
+        try harness.settleRewriting()
+        #expect(harness.store.counters.rejectedUnits == 1)
+        harness.compress(CompressionPolicy(algorithm: .zstd))
+        try harness.settleRewriting()
+        #expect(harness.store.counters.rejectedUnits == 5)
+    }
+
+    @Test func overwriteWithTheSameChecksumIsNotLost() throws {
+        var harness = try store()
+        let first = harness.workload.bytes(unit)
+        var second = first[0..<4096].array
+        // Adding the polynomial leaves the CRC as it is.
+        for (index, byte) in ([0xf1, 0x76, 0xec, 0x05, 0x01] as [UInt8]).enumerated() { second[index] ^= byte }
+        try #require(Checksum.crc32c(Bytes(second)) == Checksum.crc32c(first[0..<4096]))
+        try harness.submit(Transaction([.write(object(0), offset: 0, data: first)]))
+        harness.store.endOfTurn()
+        try harness.commit(.write(object(0), offset: 0, data: Bytes(second)))
+        try harness.settleRewriting()
+        #expect(harness.store.counters.abandonedRewrites == 1 && harness.saved.plainBytes == unit)
+        try harness.verify()
+    }
+
+    @Test func snapshotsShareTheCompressedFormAndFreeIt() throws {
+        var harness = try store(delay: 100)
+        let clones = (1...40).map { object(0).at(SnapID($0)) }
+        try harness.write(0, 2 * unit)
+        for (number, clone) in clones.enumerated() {
+            try harness.commit(.clone(object(0), to: clone))
+            try harness.write(0, at: number * 7 % 32 * 4096, 4096)
+        }
+        try harness.settleRewriting()
+        #expect(harness.saved.plainBytes == 2 * unit)
+        let stored = try harness.store.allocatedBytes(of: clones + [object(0)])
+        #expect(stored == Int(harness.saved.storedBytes) + 40 * 4096)
+        try harness.verify()
+        for clone in clones.shuffled(using: &harness.chooser) { try harness.commit(.remove(clone)) }
+        try harness.settleRewriting()
+        #expect(harness.saved.plainBytes == 2 * unit)
+        #expect(try harness.store.allocatedBytes(of: [object(0)]) == harness.saved.storedBytes)
+        try harness.verify()
+    }
+
+    @Test func sparseUnitsAreEmptied() throws {
+        var harness = try store()
+        for number in 0..<192 { try harness.write(number, unit) }
+        try harness.settleRewriting()
+        for number in 0..<96 { try harness.commit(.remove(object(2 * number))) }
+        try harness.settleRewriting()
+        #expect(harness.store.counters.emptiedUnits > 0)
+        #expect(harness.store.usage.used < harness.saved.storedBytes * 5 / 4)
+        try harness.verify()
+    }
+
+    @Test func damagedUnitStaysUntilItIsRepaired() throws {
+        var harness = try store(delay: 5)
+        try harness.write(0, 2 * unit)
+        harness.device.flipBit(at: harness.options.dataStart + 100, bit: 0)
+        try harness.settleRewriting()
+        #expect(harness.saved.plainBytes == unit)
+        #expect(throws: StoreError.self) { try harness.read(object(0), offset: 0, length: 4096) }
+        try harness.write(0, 4096)
+        try harness.settleRewriting()
+        #expect(harness.saved.plainBytes == 2 * unit)
+    }
+
+    @Test func rewriterYieldsToRequests() throws {
+        var harness = try store(delay: 1)
+        try harness.write(0, 48 * unit)
+        for _ in 0..<20 { _ = try harness.read(object(0), offset: UInt64(48 * unit), length: 4 << 20) }
+        try harness.pass(seconds: 1)
+        #expect(harness.store.counters.rewrittenUnits == 16)
+        try harness.pass(seconds: 1)
+        #expect(harness.store.counters.rewrittenUnits == 48)
+    }
+
+    @Test func recoveryWritesWholeUnitsCompressed() throws {
+        var harness = try store(delay: 100)
+        let write = Transaction.Operation.write(object(0), offset: 4096, data: harness.workload.bytes(5 * unit))
+        #expect(!harness.store.load(.recovery([write]), token: 7))
+        try harness.settle()
+        #expect(harness.store.load(.recovery([write]), token: 7))
+        try harness.write(0, at: unit, unit)
+        #expect(harness.saved.plainBytes == 0)
+        try harness.commit(write)
+        #expect(harness.saved.plainBytes == 4 * unit && harness.store.counters.precompressedUnits == 4)
+        try harness.verify()
+    }
+
+    @Test func poolWithoutPolicyIsTidiedAndThenForgotten() throws {
+        var harness = try store()
+        try harness.write(0, unit)
+        try harness.settleRewriting()
+        harness.compress(nil)
+        try harness.write(0, at: unit / 2, unit / 2 + unit)
+        try harness.settleRewriting()
+        #expect(harness.saved.plainBytes == unit)
+        #expect(try harness.store.allocatedBytes(of: [object(0)]) == Int(harness.saved.storedBytes) + unit)
+        try harness.commit(.remove(object(0)))
+        try harness.settleRewriting()
+        #expect(harness.store.compressionUsage.isEmpty)
+        try harness.verify()
+        try harness.keys.scan(from: Bytes("P"), to: Bytes("X")) { key, _ in
+            #expect(!"PTW".utf8.contains(key[0]))
+            return true
+        }
+    }
+
+    @Test(arguments: [4096, 2 * unit]) func overwritesOfAFullStoreFailOnlyIfTheDataGrows(length: Int) throws {
+        var harness = try store(delay: 1000, capacity: 14 << 20)
+        var count = 0
+        while harness.store.fullness < .full {
+            try harness.write(count, 2 * unit)
+            count += 1
+            try harness.pass(seconds: 1)
+        }
+        #expect(harness.saved.plainBytes > harness.store.usage.total * 3 / 2)
+        func overwrite() throws -> Bool {
+            let offset = harness.chooser.number(0..<2 * unit / length) * length
+            return try harness.order(harness.chooser.number(0..<count), at: offset, length)
+        }
+        for _ in 0..<150 { try #require(try overwrite(), "\(harness.store.usage) \(harness.saved)") }
+        #expect(harness.store.counters.delayedWrites > 0)
+        harness.workload.isCompressible = false
+        #expect(try (0..<2000).contains { _ in try !overwrite() })
+        for number in 0..<count / 4 { try harness.commit(.zero(object(number), offset: 100, length: 1 << 20)) }
+        #expect(try harness.order(count - 1, at: 0, length))
+        try harness.verify()
+    }
+}
