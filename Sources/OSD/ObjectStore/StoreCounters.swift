@@ -55,6 +55,8 @@ public struct StoreCounters: Hashable, Sendable {
     /// Units that did not shrink enough, and units that changed while they were being compressed.
     public var rejectedUnits: UInt64 = 0
     public var abandonedRewrites: UInt64 = 0
+    /// Times the rewriter skipped a unit because a block did not verify.
+    public var damagedUnits: UInt64 = 0
     /// Units that recovery wrote in compressed form.
     public var precompressedUnits: UInt64 = 0
     /// Times a write waited for the rewriter.

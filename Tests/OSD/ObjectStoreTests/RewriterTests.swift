@@ -47,6 +47,11 @@ extension Harness {
         throw Failure("a write waits forever")
     }
 
+    /// Slows the rewriter to its lowest pace.
+    fileprivate mutating func keepBusy() throws {
+        for _ in 0..<20 { _ = try read(object(1), offset: 4 << 20, length: 4 << 20) }
+    }
+
     fileprivate mutating func verify() throws {
         try compareRunning()
         #expect(try findings() == [])
@@ -77,6 +82,39 @@ extension Harness {
         let records = harness.store.counters.records
         try harness.pass(seconds: 20)
         #expect(harness.store.counters.records == records)
+    }
+
+    @Test func hotUnitsOfABusyStoreStayWithinTheirPlainSize() throws {
+        var harness = try store(delay: 100)
+        try harness.write(1, 20 * unit)
+        try harness.settleRewriting()
+        try harness.keepBusy()
+        for index in 0..<20 { try harness.write(1, at: index * unit, 14 * 4096) }
+        #expect(try harness.store.allocatedBytes(of: [object(1)]) == 20 * unit)
+        try harness.verify()
+        try harness.crash()
+        try harness.settleRewriting()
+        #expect(harness.saved.plainBytes == 20 * unit)
+        try harness.verify()
+    }
+
+    @Test(arguments: 0..<4) func unitMayChangeWhileItIsUnpacked(change: Int) throws {
+        var harness = try store(delay: 100)
+        try harness.write(0, unit)
+        try harness.settleRewriting()
+        _ = try harness.read(object(0), offset: 0, length: unit)
+        try harness.submit(Transaction([.write(object(0), offset: 0, data: harness.workload.bytes(13 * 4096))]))
+        // With the blocks in the cache, the rewriter reads them in this turn.
+        harness.store.endOfTurn()
+        switch change {
+        case 0: try harness.write(0, at: 14 * 4096, 4096)
+        case 1: try harness.write(0, unit)
+        case 2: try harness.commit(.clone(object(0), to: object(0).at(SnapID(1))))
+        default: try harness.commit(.remove(object(0)))
+        }
+        #expect(harness.store.counters.rewrittenUnits == (change == 0 ? 2 : 1))
+        #expect(harness.store.counters.abandonedRewrites == (change == 0 ? 0 : 1))
+        try harness.verify()
     }
 
     @Test func workSurvivesRestartsAndASmallBacklog() throws {
@@ -159,12 +197,29 @@ extension Harness {
         try harness.verify()
     }
 
+    @Test func sparseUnitsAreEmptiedWhileTheRewriterIsBehind() throws {
+        var harness = try store()
+        for number in 0..<192 { try harness.write(number, unit) }
+        try harness.settleRewriting()
+        for number in 0..<96 { try harness.commit(.remove(object(2 * number))) }
+        harness.workload.isCompressible = false
+        for second in 0..<100 where harness.store.counters.emptiedUnits == 0 {
+            try harness.keepBusy()
+            try harness.write(200 + second % 2, 20 * unit)
+            try harness.pass(seconds: 1)
+        }
+        #expect(harness.store.counters.emptiedUnits > 0)
+        try harness.verify()
+    }
+
     @Test func damagedUnitStaysUntilItIsRepaired() throws {
         var harness = try store(delay: 5)
         try harness.write(0, 2 * unit)
         harness.device.flipBit(at: harness.options.dataStart + 100, bit: 0)
         try harness.settleRewriting()
         #expect(harness.saved.plainBytes == unit)
+        #expect(harness.store.counters.damagedUnits == 1 && harness.store.takeDamagedObject() == object(0))
+        #expect(harness.store.takeDamagedObject() == nil)
         #expect(throws: StoreError.self) { try harness.read(object(0), offset: 0, length: 4096) }
         try harness.write(0, 4096)
         try harness.settleRewriting()

@@ -17,6 +17,7 @@ extension OSDCore {
         if environment.nowMilliseconds >= conversionEnd { environment.store.allowConversion(false) }
         let (store, settings) = (environment.store, reservations.settings)
         if let map { store.setCompression(map.compressionPolicies, delaySeconds: settings.coldSeconds) }
+        if let bad = store.takeDamagedObject() { environment.warn("\(id): \(bad) is damaged here: deep-scrub its pg") }
         guard let hostMemory = environment.hostMemory else { return }
         // The records of compressed units are four times as large.
         let data = store.compressionUsage.reduce(store.usage.used) { $0 + 4 * $1.value.plainBytes }

@@ -22,6 +22,18 @@ final class CompressionTask: Sendable {
     /// Nil before `run`, and if the goal was missed.
     var result: CompressedBlocks? { output.withLock { $0 } }
 
+    /// A task without a goal for some of the blocks.
+    func keeping(_ kept: UInt16) -> CompressionTask {
+        let size = StoreLimits.blockSize
+        let bytes = Bytes.encoding(capacity: kept.nonzeroBitCount * size) { writer in
+            for block in BlockMask.indices(kept) {
+                let start = BlockMask.rank(of: block, in: blocks) * size
+                writer.writeRaw(plain[start..<start + size])
+            }
+        }
+        return CompressionTask(bytes, blocks: kept, goal: nil)
+    }
+
     func run() {
         guard let goal else { return }
         let result = plain.withUnsafeBytes {

@@ -6,13 +6,17 @@ struct EmptyingSchedule {
     /// The free blocks in divided units when the current pass began.
     private var gapsAtStart: Int?
     private var acceptedGaps = 0
+    private var secondsBehind = 0
 
     var isActive: Bool { gapsAtStart != nil }
 
     func isDue(gaps: Int, limit: Int) -> Bool { gaps - acceptedGaps >= limit }
 
-    /// Call this when all listed objects have been examined. Returns true if a pass begins.
-    mutating func advance(gaps: Int, limit: Int) -> Bool {
+    /// Call this in each second in which all listed objects have been examined. Returns true if a pass begins.
+    mutating func advance(gaps: Int, limit: Int, isBehind: Bool) -> Bool {
+        secondsBehind += 1
+        guard !isBehind || secondsBehind >= RewriteLimits.emptyingDelaySeconds else { return false }
+        secondsBehind = 0
         acceptedGaps = gapsAtStart.map { gaps <= $0 - $0 / 8 ? 0 : gaps } ?? min(acceptedGaps, gaps)
         gapsAtStart = isDue(gaps: gaps, limit: limit) ? gaps : nil
         return isActive

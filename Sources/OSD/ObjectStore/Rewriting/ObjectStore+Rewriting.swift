@@ -18,6 +18,9 @@ extension ObjectStore {
     /// True while any unit has yet to be examined, cold or not.
     public var isRewriting: Bool { rewriter.hasWork || compressionUsage.values.contains { $0.pendingBytes > 0 } }
 
+    /// The last object in which the rewriter has found damage since the previous call.
+    public func takeDamagedObject() -> ObjectID? { rewriter.takeDamagedObject() }
+
     /// Runs the next steps, once the previous ones are committed.
     func advanceRewriting() {
         guard stopReason == nil, rewriter.lastLSN <= journal.committedLSN else { return }

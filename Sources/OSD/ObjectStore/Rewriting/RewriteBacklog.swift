@@ -28,6 +28,10 @@ struct RewriteBacklog {
         fileprivate var size: UInt64 = 1
         fileprivate var lastWrite = 0
         fileprivate var isReady = false
+        /// Written units with an oversized piece.
+        fileprivate var oversized: UnitMask = 0
+        /// A damaged object is not unpacked, because each write would cause another attempt.
+        var isDamaged = false
 
         fileprivate init(_ head: ObjectID) { self.head = head }
 
@@ -44,12 +48,17 @@ struct RewriteBacklog {
     private var warm = Deque<(entry: Entry, since: Int)>()
     /// The entries that may have due units.
     private var ready = Deque<Entry>()
+    /// Exactly the entries with oversized units, and the version that has them.
+    private var oversized = Deque<(entry: Entry, version: ObjectID)>()
+    /// How many entries have left `ready`.
+    private(set) var servedCount = 0
     private(set) var pendingBytes: [PoolID: UInt64] = [:]
     /// The units of all finished jobs.
     private(set) var examinedUnits = 0
 
     var count: Int { entries.count }
     var readyCount: Int { ready.count }
+    var hasOversizedUnits: Bool { !oversized.isEmpty }
     var hasColdUnits: Bool { !ready.isEmpty || hasDelayEnded }
     private var hasDelayEnded: Bool { warm.first.map { second - $0.since >= delaySeconds } ?? false }
 
@@ -79,8 +88,26 @@ struct RewriteBacklog {
         recount(entry, from: before)
     }
 
+    mutating func markOversized(unit index: Int, of version: ObjectID) {
+        guard let entry = entries[version.head], !entry.isDamaged else { return }
+        if entry.oversized == 0 { oversized.append((entry, version)) }
+        entry.oversized |= UnitMask(unit: index)
+    }
+
+    /// Begins a job that unpacks. Its units stay hot or cooling.
+    mutating func takeOversized() -> (entry: Entry, version: ObjectID)? {
+        while hasDelayEnded { cool(warm.removeFirst().entry) }
+        while let (entry, version) = oversized.popFirst() {
+            entry.taken = entry.oversized & (entry.hot | entry.cooling)
+            entry.oversized = 0
+            if entry.taken != 0 { return (entry, version) }
+        }
+        return nil
+    }
+
     /// Begins a job. An urgent one takes recent writes first, because they are the most likely to free space.
     mutating func take(isUrgent: Bool) -> Entry? {
+        while isUrgent, let entry = oversized.popFirst()?.entry { entry.oversized = 0 }
         if isUrgent, let entry = warm.popFirst()?.entry {
             entry.taken = entry.hot | entry.cooling | entry.due
             (entry.hot, entry.cooling, entry.due, entry.changed) = (0, 0, 0, 0)
@@ -88,6 +115,7 @@ struct RewriteBacklog {
         }
         while hasDelayEnded { cool(warm.removeFirst().entry) }
         while let entry = ready.popFirst() {
+            servedCount += 1
             entry.taken = entry.due & ~(entry.hot | entry.cooling)
             (entry.due, entry.changed, entry.isReady) = (0, 0, false)
             if entry.taken != 0 { return entry }
@@ -111,6 +139,7 @@ struct RewriteBacklog {
         entries = entries.filter { $0.key.owningPool != pool }
         warm.removeAll { $0.entry.head.owningPool == pool }
         ready.removeAll { $0.head.owningPool == pool }
+        oversized.removeAll { $0.entry.head.owningPool == pool }
         pendingBytes[pool] = nil
     }
 

@@ -37,6 +37,15 @@ struct RewriteGroup {
         }
     }
 
+    /// A group of only the unit's oversized piece, if no other record uses that.
+    static func oversized(at index: Int, of object: CachedObject, references: (Piece) -> UInt32) -> RewriteGroup? {
+        guard object.record != nil, let layer = object.unit(index)?.oversizedLayer(references: references) else {
+            return nil
+        }
+        return RewriteGroup(
+            index: index, oldest: 0, pieces: [(layer.piece, 1)], blocks: layer.blocks, users: [(object, layer.blocks)])
+    }
+
     /// The space that the pieces take.
     var storedBlocks: Int { pieces.reduce(0) { $0 + $1.piece.storedBlocks } }
 
@@ -81,5 +90,15 @@ struct RewriteGroup {
             hash ^= hash >> 29
         }
         return hash << 6 | UInt64(index % 64)
+    }
+}
+
+extension UnitRecord {
+    /// An unshared compressed piece that takes more space than its remaining blocks would take plain.
+    func oversizedLayer(references: (Piece) -> UInt32) -> Layer? {
+        layers.first { layer in
+            guard let piece = layer.piece.compressed else { return false }
+            return layer.blocks.nonzeroBitCount < piece.layout.storedBlocks && references(layer.piece) == 1
+        }
     }
 }

@@ -16,10 +16,16 @@ struct Rewrite {
 /// It skips units that have changed since it began, and groups with a block that does not verify. A repair is a change,
 /// so both are examined again. The fingerprints of groups that did not compress are stored, so that snapshots and
 /// restarts cause no new attempt.
+///
+/// A job that *unpacks* only moves the remaining blocks of one version's oversized pieces into loose blocks. Pieces never
+/// change, so writes do not disturb it.
 final class RewriteJob<Device: BlockDevice, Keys: KeyValueStore> {
     private typealias Candidate = (group: RewriteGroup, goal: CompressionGoal?, movesPlain: Bool, empties: Bool)
 
     let entry: RewriteBacklog.Entry
+    let unpacks: Bool
+    /// The groups that were skipped because a block did not verify.
+    private(set) var damagedGroups = 0
     private let allocator: ExtentAllocator<Device, Keys>
     private let workingSet: WorkingSet<Device, Keys>
     private let versions: [ObjectID]
@@ -31,11 +37,17 @@ final class RewriteJob<Device: BlockDevice, Keys: KeyValueStore> {
     private var rejections: Set<UInt64> = []
 
     init(
-        _ entry: RewriteBacklog.Entry, geometry: StoreGeometry, metadata: MetadataView<Keys>,
+        _ entry: RewriteBacklog.Entry, unpacking version: ObjectID?, geometry: StoreGeometry,
+        metadata: MetadataView<Keys>,
         allocator: ExtentAllocator<Device, Keys>, workingSet: WorkingSet<Device, Keys>
     ) throws(StoreError) {
         (self.entry, self.allocator, self.workingSet) = (entry, allocator, workingSet)
         maxUsers = StoreLimits.largestTransaction(journal: geometry.journalLength) / RewriteLimits.bytesPerRecord
+        unpacks = version != nil
+        if let version {
+            versions = [version]
+            return
+        }
         versions = try metadata.listVersions(of: entry.head)
         var reader = ByteReader(try metadata.value(StoreKeys.rejections(entry.head)) ?? .empty)
         while reader.remaining > 0, let fingerprint = try? reader.readU64() { storedRejections.insert(fingerprint) }
@@ -43,10 +55,23 @@ final class RewriteJob<Device: BlockDevice, Keys: KeyValueStore> {
 
     var isDone: Bool { cursor == nil }
 
-    private func covers(_ index: Int) -> Bool { entry.taken & ~entry.changed & UnitMask(unit: index) != 0 }
+    private func covers(_ index: Int) -> Bool {
+        entry.taken & (unpacks ? .max : ~entry.changed) & UnitMask(unit: index) != 0
+    }
+
+    /// What is still valid of a rewrite, after the changes since it was read.
+    func remainder(of rewrite: Rewrite) -> (RewriteGroup, CompressionTask)? {
+        let old = rewrite.group
+        guard unpacks else { return isCurrent(old) ? (old, rewrite.task) : nil }
+        // An equal piece could be a new one in the same place.
+        guard let group = groups(at: old.index, of: old.users.map(\.object)).first,
+            group.pieces[0].piece.compressed === old.pieces[0].piece.compressed, group.blocks & ~old.blocks == 0
+        else { return nil }
+        return (group, rewrite.task.keeping(group.blocks))
+    }
 
     /// True if the group has neither changed nor gained a user since it was read.
-    func isCurrent(_ group: RewriteGroup) -> Bool {
+    private func isCurrent(_ group: RewriteGroup) -> Bool {
         covers(group.index) && group.pieces.allSatisfy { allocator.referenceCount(of: $0.piece) == $0.references }
     }
 
@@ -76,7 +101,10 @@ final class RewriteJob<Device: BlockDevice, Keys: KeyValueStore> {
         guard load.outstanding == 0 else { return nil }
         cursor = next
         return chosen.compactMap { group, goal, movesPlain, empties in
-            guard let plain = read(group) else { return nil }
+            guard let plain = read(group) else {
+                damagedGroups += 1
+                return nil
+            }
             let task = CompressionTask(plain, blocks: group.blocks, goal: goal)
             return Rewrite(group: group, task: task, movesPlain: movesPlain, empties: empties)
         }
@@ -93,7 +121,7 @@ final class RewriteJob<Device: BlockDevice, Keys: KeyValueStore> {
             cursor = (index, 0)
             guard records < RewriteLimits.recordsPerStep else { return chosen }
             records += objects.count
-            for group in RewriteGroup.all(at: index, of: objects, references: allocator.referenceCount(of:)) {
+            for group in groups(at: index, of: objects) {
                 guard (index, group.oldest) >= start, group.users.count <= maxUsers, let candidate = examine(group)
                 else { continue }
                 cursor = (index, group.oldest)
@@ -106,7 +134,14 @@ final class RewriteJob<Device: BlockDevice, Keys: KeyValueStore> {
         return chosen
     }
 
+    private func groups(at index: Int, of objects: [CachedObject]) -> [RewriteGroup] {
+        let references = allocator.referenceCount(of:)
+        guard unpacks else { return RewriteGroup.all(at: index, of: objects, references: references) }
+        return objects.compactMap { RewriteGroup.oversized(at: index, of: $0, references: references) }
+    }
+
     private func candidate(_ group: RewriteGroup, policy: CompressionPolicy?, isEmptying: Bool) -> Candidate? {
+        if unpacks { return (group, nil, true, false) }
         let empties = isEmptying && group.isPacked && group.pieces.contains { isInSparseUnit($0.piece) }
         var goal = group.goal(under: policy, mustMove: empties)
         if !storedRejections.isEmpty, let known = goal.map(group.fingerprint), storedRejections.contains(known) {

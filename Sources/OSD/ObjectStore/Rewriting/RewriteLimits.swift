@@ -7,10 +7,12 @@ enum RewriteLimits {
     static let recordsPerStep = 1024
     /// An upper bound on the bytes that a relocation logs for each version.
     static let bytesPerRecord = 1280
-    /// Keys that a scan reads at a time, and their bytes. Scans pause while `readyObjects` wait.
+    /// Keys that a scan reads at a time, and their bytes. While `readyObjects` wait, `objectsBetweenScans` of them
+    /// go before each scan.
     static let keysPerScan = 64
     static let bytesPerScan = 16 << 10
     static let readyObjects = 1024
+    static let objectsBetweenScans = 128
     /// The most rejected groups that are remembered for an object.
     static let rejections = 2048
 
@@ -28,6 +30,8 @@ enum RewriteLimits {
     static let gapDivisor = 32
     static let gapDivisorWhenFull = 128
     static let minGapBlocks = 64
+    /// Seconds for which emptying waits for the rewriter to catch up. New pieces often fill the gaps.
+    static let emptyingDelaySeconds = 30
 
     /// Free units that writes leave to the rewriter. It needs new space before it can free any.
     static let reservedUnits = 4

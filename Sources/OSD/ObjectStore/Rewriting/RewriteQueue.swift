@@ -29,11 +29,22 @@ final class RewriteQueue<Keys: KeyValueStore> {
     }
     private(set) var trackedPools: [PoolID] = []
     private(set) var backlog = RewriteBacklog()
+    /// The backlog's `servedCount` at the last scan, and when it reaches the last listed object.
+    private var servedAtScan = 0
+    private var servedAtEndOfListing = 0
 
     init(metadata: MetadataView<Keys>, capacity: Int) { (self.metadata, self.capacity) = (metadata, capacity) }
 
     var needsScan: Bool { pools.values.contains { $0.needsScan } }
-    var isScanDue: Bool { needsScan && backlog.readyCount < RewriteLimits.readyObjects && backlog.count < 2 * capacity }
+    var isScanDue: Bool {
+        needsScan && backlog.count < 2 * capacity
+            && (backlog.readyCount < RewriteLimits.readyObjects
+                || backlog.servedCount - servedAtScan >= RewriteLimits.objectsBetweenScans)
+    }
+    /// True if the rewriter is past all listed objects, and has begun later work.
+    var isPastListing: Bool {
+        backlog.servedCount > servedAtEndOfListing && pools.values.allSatisfy { $0.objects.isEmpty }
+    }
 
     func tracks(_ pool: PoolID) -> Bool { trackedPools.contains(pool) }
     func needsScan(_ pool: PoolID) -> Bool { pools[pool]?.needsScan == true }
@@ -118,6 +129,10 @@ final class RewriteQueue<Keys: KeyValueStore> {
         return entry
     }
 
+    func markOversized(unit index: Int, of version: ObjectID) { backlog.markOversized(unit: index, of: version) }
+
+    func takeOversized() -> (entry: RewriteBacklog.Entry, version: ObjectID)? { backlog.takeOversized() }
+
     func take(isUrgent: Bool) -> RewriteBacklog.Entry? { backlog.take(isUrgent: isUrgent) }
 
     func finish(_ entry: RewriteBacklog.Entry, _ writer: inout KeyBatchWriter) {
@@ -129,6 +144,7 @@ final class RewriteQueue<Keys: KeyValueStore> {
     /// Adds the objects of the next few keys to the backlog.
     func scan(_ writer: inout KeyBatchWriter) throws(StoreError) {
         guard let pool = trackedPools.first(where: { needsScan($0) }), var state = pools[pool] else { return }
+        servedAtScan = backlog.servedCount
         if state.objects.isEmpty {
             if state.work.isEmpty {
                 (state.work, state.hasOverflowed) = (Self.ranges(StoreKeys.rewriteTag, of: pool), false)
@@ -144,6 +160,7 @@ final class RewriteQueue<Keys: KeyValueStore> {
             }
             if state.objects.isEmpty {
                 state.isPolicyNew = false
+                servedAtEndOfListing = backlog.servedCount + backlog.readyCount
                 writer.put(StoreKeys.policy(pool), state.policy)
             }
         }

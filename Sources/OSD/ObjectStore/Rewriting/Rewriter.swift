@@ -23,6 +23,8 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
     private(set) var policies: [PoolID: CompressionPolicy]?
     private var mustUpdatePools = false
     private var job: RewriteJob<Device, Keys>?
+    /// Jobs that unpack take turns with the others.
+    private var hasJustUnpacked = false
     private var phase = Phase.idle
     /// The rest of the current step. The users of its groups are pinned.
     private var rewrites = Deque<Rewrite>()
@@ -33,6 +35,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
     /// The last record with changes of the rewriter.
     private(set) var lastLSN: UInt64 = 0
     private var counts = StoreCounters()
+    private var damagedObject: ObjectID?
 
     init(
         device: Device, geometry: StoreGeometry, metadata: MetadataView<Keys>,
@@ -51,9 +54,12 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
     func addCounters(to counters: inout StoreCounters) {
         counters.rewrittenUnits += counts.rewrittenUnits
         counters.rejectedUnits += counts.rejectedUnits
+        counters.damagedUnits += counts.damagedUnits
         counters.emptiedUnits += counts.emptiedUnits
         counters.abandonedRewrites += counts.abandonedRewrites
     }
+
+    func takeDamagedObject() -> ObjectID? { damagedObject.take() }
 
     // MARK: State
 
@@ -114,9 +120,8 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
 
     func secondPassed() {
         (mustUpdatePools, isActive) = (true, policies?.isEmpty == false || !queue.trackedPools.isEmpty)
-        if job == nil, !queue.needsScan, queue.backlog.readyCount == 0,
-            emptying.advance(gaps: gaps, limit: gapLimit)
-        {
+        let isBehind = job?.unpacks == false || queue.needsScan || queue.backlog.readyCount > 0
+        if !isBehind || queue.isPastListing, emptying.advance(gaps: gaps, limit: gapLimit, isBehind: isBehind) {
             queue.listAllObjects()
         }
         queue.secondPassed()
@@ -139,6 +144,10 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
             let isWrite = object.id.snap == .head || object.id.pool.poolOfShards != nil
             pace.recordRequest(bytes: (object.changedUnits.count - 1) * StoreLimits.unitSize)
             queue.recordChange(of: object, units: object.changedUnits, isWrite: isWrite, &writer)
+            for index in object.changedUnits
+            where isWrite && object.unit(index)?.oversizedLayer(references: allocator.referenceCount(of:)) != nil {
+                queue.markOversized(unit: index, of: object.id)
+            }
         }
     }
 
@@ -151,9 +160,11 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
 
     // MARK: Steps
 
-    /// Urgent work ignores the pace and the delay.
+    /// Urgent work ignores the pace and the delay. So does unpacking, and a job that is in its way.
     func isStepDue(isUrgent: Bool) -> Bool {
-        guard phase == .idle, isUrgent || pace.allowsWork, canWork else { return false }
+        guard phase == .idle, canWork else { return false }
+        if job?.unpacks == true || queue.backlog.hasOversizedUnits { return true }
+        guard isUrgent || pace.allowsWork else { return false }
         return job != nil || mustUpdatePools || queue.backlog.hasColdUnits || queue.isScanDue
             || (isUrgent && queue.backlog.count > 0)
     }
@@ -163,19 +174,33 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
         if let current = job {
             guard current.isDone else { return true }
             current.putRejections(&writer)
+            counts.damagedUnits += UInt64(current.damagedGroups)
+            if current.damagedGroups > 0 { (current.entry.isDamaged, damagedObject) = (true, current.entry.head) }
             queue.finish(current.entry, &writer)
             job = nil
             return false
         }
+        let oversized = isUrgent || (hasJustUnpacked && pace.allowsWork) ? nil : queue.takeOversized()
+        hasJustUnpacked = oversized != nil
+        let entry =
+            if let oversized { Optional(oversized.entry) } else { try takeDueEntry(isUrgent: isUrgent, &writer) }
+        guard let entry else { return false }
+        job = try RewriteJob(
+            entry, unpacking: oversized?.version, geometry: geometry, metadata: metadata, allocator: allocator,
+            workingSet: workingSet)
+        return true
+    }
+
+    private func takeDueEntry(isUrgent: Bool, _ writer: inout KeyBatchWriter) throws(StoreError) -> RewriteBacklog
+        .Entry?
+    {
+        guard isUrgent || pace.allowsWork else { return nil }
         if mustUpdatePools { updatePools(&writer) }
         if queue.isScanDue {
             try queue.scan(&writer)
             pace.recordStep(groups: 0)
         }
-        guard let entry = queue.take(isUrgent: isUrgent) else { return false }
-        job = try RewriteJob(
-            entry, geometry: geometry, metadata: metadata, allocator: allocator, workingSet: workingSet)
-        return true
+        return queue.take(isUrgent: isUrgent)
     }
 
     private func updatePools(_ writer: inout KeyBatchWriter) {
@@ -192,7 +217,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
         phase = .loading
         guard let step = try job.nextStep(policy: policy(of: job.entry.head), isEmptying: emptying.isActive, load)
         else { return }
-        pace.recordStep(groups: step.count)
+        if !job.unpacks { pace.recordStep(groups: step.count) }
         phase = step.isEmpty ? .idle : .compressing
         guard !step.isEmpty else { return }
         for user in step.flatMap(\.group.users) { user.object.pins += 1 }
@@ -209,9 +234,8 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
     /// Passes `relocate` the groups that must move, for as long as there is space.
     func applyRewrites(_ relocate: (RewriteGroup, CompressionTask) throws(StoreError) -> Void) throws(StoreError) {
         while canWork, let job, let rewrite = rewrites.popFirst() {
-            let (group, task) = (rewrite.group, rewrite.task)
-            defer { for user in group.users { user.object.pins -= 1 } }
-            guard job.isCurrent(group) else {
+            defer { for user in rewrite.group.users { user.object.pins -= 1 } }
+            guard let (group, task) = job.remainder(of: rewrite) else {
                 counts.abandonedRewrites += 1
                 continue
             }
