@@ -102,10 +102,13 @@ extension Harness {
         var harness = try store(delay: 100)
         try harness.write(0, unit)
         try harness.settleRewriting()
-        _ = try harness.read(object(0), offset: 0, length: unit)
         try harness.submit(Transaction([.write(object(0), offset: 0, data: harness.workload.bytes(13 * 4096))]))
-        // With the blocks in the cache, the rewriter reads them in this turn.
         harness.store.endOfTurn()
+        // The rewriter reads the piece, but moves its blocks only at the end of a turn.
+        for _ in 0..<1000 where harness.device.pendingOperations > 0 {
+            harness.device.step(using: &harness.chooser)
+            harness.store.poll()
+        }
         switch change {
         case 0: try harness.write(0, at: 14 * 4096, 4096)
         case 1: try harness.write(0, unit)
