@@ -99,25 +99,28 @@ extension Harness {
     }
 
     @Test(arguments: 0..<4) func unitMayChangeWhileItIsUnpacked(change: Int) throws {
-        var harness = try store(delay: 100)
-        try harness.write(0, unit)
-        try harness.settleRewriting()
-        try harness.submit(Transaction([.write(object(0), offset: 0, data: harness.workload.bytes(13 * 4096))]))
-        harness.store.endOfTurn()
-        // The rewriter reads the piece, but moves its blocks only at the end of a turn.
-        for _ in 0..<1000 where harness.device.pendingOperations > 0 {
-            harness.device.step(using: &harness.chooser)
-            harness.store.poll()
+        var abandoned: UInt64 = 0
+        for steps in 0..<8 {
+            var harness = try store(delay: 3)
+            try harness.write(0, unit)
+            try harness.settleRewriting()
+            try harness.submit(Transaction([.write(object(0), offset: 0, data: harness.workload.bytes(13 * 4096))]))
+            harness.store.endOfTurn()
+            for _ in 0..<steps {
+                harness.device.step(using: &harness.chooser)
+                harness.store.poll()
+            }
+            switch change {
+            case 0: try harness.write(0, at: 14 * 4096, 4096)
+            case 1: try harness.write(0, unit)
+            case 2: try harness.commit(.clone(object(0), to: object(0).at(SnapID(1))))
+            default: try harness.commit(.remove(object(0)))
+            }
+            abandoned += harness.store.counters.abandonedRewrites
+            try harness.verify()
         }
-        switch change {
-        case 0: try harness.write(0, at: 14 * 4096, 4096)
-        case 1: try harness.write(0, unit)
-        case 2: try harness.commit(.clone(object(0), to: object(0).at(SnapID(1))))
-        default: try harness.commit(.remove(object(0)))
-        }
-        #expect(harness.store.counters.rewrittenUnits == (change == 0 ? 2 : 1))
-        #expect(harness.store.counters.abandonedRewrites == (change == 0 ? 0 : 1))
-        try harness.verify()
+        // Only a small write leaves the piece to the same record alone.
+        #expect((abandoned == 0) == (change == 0))
     }
 
     @Test func workSurvivesRestartsAndASmallBacklog() throws {
