@@ -133,8 +133,8 @@ import Wire
     /// The loose blocks of four objects alternate, so the last clone changes more of the map than its record may hold.
     @Test(arguments: [false, true]) func crashWithIncompleteMapLosesNothing(checksFirst: Bool) throws {
         let objects = (0..<4).map { ObjectID(pool: PoolID(1), hash: 5, name: ObjectName("disk\($0)")) }
-        var harness = try compressed(objects, units: 40, journal: StoreLimits.smallestJournal)
-        for offset in stride(from: 0, to: 40 * unit, by: unit / 4) where offset % unit != 0 {
+        var harness = try compressed(objects, units: 34, journal: StoreLimits.smallestJournal)
+        for offset in stride(from: 0, to: 34 * unit, by: unit / 4) where offset % unit != 0 {
             let data = harness.workload.bytes(unit / 4)
             try harness.submit(Transaction(objects.map { .write($0, offset: UInt64(offset), data: data) }))
             try harness.settle()
