@@ -7,7 +7,7 @@ import pytest
 import rados
 from harness.ceph import CephClients, admit
 from harness.cluster import Cluster
-from harness.processes import TIMEOUT, wait_until
+from harness.processes import TIMEOUT, kill_all, wait_until
 
 
 def test_drivers_connect_to_the_addresses_of_mon_dump(workspace):
@@ -54,8 +54,11 @@ def test_a_monitor_without_a_quorum_sends_clients_away(workspace):
     wait_until("mon.c admits rados", lambda: at_c.succeeds("lspools"))
 
     with ceph.connect() as connection:
-        for name in "ab":
-            cluster.daemons[f"mon.{name}"].kill()
+        # Both stop before either dies, so that librados is not in a handshake with a dying monitor.
+        lost = [cluster.daemons[f"mon.{name}"] for name in "ab"]
+        for monitor in lost:
+            monitor.freeze()
+        kill_all(lost)
         cluster.daemons["mon.c"].wait_for_output("Ceph's clients have to use another monitor")
         at_c.refused("lspools")
         cluster.start_monitor("a")
