@@ -86,6 +86,7 @@ struct PGServices<Host: PGHost> {
     func wake(_ object: ObjectID) { pg.resumeWaitingRequests(object) }
     func wakeRequests(in window: ScrubWindow) { pg.wakeRequests(in: window) }
     func continueWrite(_ execution: inout Execution) { pg.continueWrite(&execution) }
+    func restartWrite(_ execution: Execution) { pg.restartRequest(execution.request, execution.client) }
     func endRead(_ request: OperationRequest) { pg.endRead(request) }
     func sendReply(_ request: OperationRequest, _ client: SessionID, errno: Int32 = 0, outputs: [Bytes] = []) {
         pg.sendReply(request, client, errno: errno, outputs: outputs)

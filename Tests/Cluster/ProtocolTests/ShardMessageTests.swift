@@ -22,6 +22,7 @@ import Wire
     static var samples: [ShardMessage] {
         let requests: [ShardRequest] = [
             put { _ in }, put { ($0.source, $0.purpose) = (nil, .write) }, put { $0.purpose = .reclaim },
+            put { $0.purpose = .overwrite },
             put { $0.purpose = .move }, put { $0.origins = [(1, base)] },
             .get(shard, offset: 3, length: ShardLimits.read),
             .check(shard, readsData: true),

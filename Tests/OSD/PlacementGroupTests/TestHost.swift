@@ -344,7 +344,7 @@ final class TestHost: PGHost, ShardHolderHost {
         switch purpose {
         case .write, .rebuild: !isFull
         case .move: acceptsBackfill
-        case .reclaim: !isFull || hasReserve
+        case .reclaim, .overwrite: !isFull || hasReserve
         }
     }
     func send(_ message: PGMessage, toPrimary osd: OSDID) { send(message, to: osd) }

@@ -66,6 +66,9 @@ public struct ShardPut: Sendable {
         case rebuild
         /// A shard for a new shard holder. Like `rebuild`, but it takes only space that a backfill would.
         case move
+        /// New stripes that replace old ones in a full PG. They may use the reserve, except what folds need. Only pools
+        /// with compression use this, so it needs level 11.
+        case overwrite
     }
 
     public var shard: ShardID

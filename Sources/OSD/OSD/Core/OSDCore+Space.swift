@@ -32,13 +32,13 @@ extension OSDCore {
     /// A shard counts as one write. Rounding each of its chunks up to whole units would give several times its size.
     public func canStore(_ transaction: Transaction, for purpose: ShardPut.Purpose) -> Bool {
         let bytes = transaction.spaceNeeded.bytes
-        let isAdmitted =
-            switch purpose {
-            case .write: !isFull && environment.store.canAccept(bytes)
-            case .reclaim: environment.store.canAccept(bytes, as: .recovery)
-            case .rebuild: mayRecover(bytes, usingReserve: false)
-            case .move: acceptsBackfill && mayRecover(bytes, usingReserve: false)
-            }
-        return isAdmitted && hasSpace(for: transaction)
+        guard hasSpace(for: transaction) else { return false }
+        return switch purpose {
+        case .write: !isFull && environment.store.canAccept(bytes)
+        case .reclaim: environment.store.canAccept(bytes, as: .recovery)
+        case .overwrite: environment.store.canAccept(bytes + OSDLimits.headroomBytes / 2, as: .recovery)
+        case .rebuild: mayRecover(bytes, usingReserve: false)
+        case .move: acceptsBackfill && mayRecover(bytes, usingReserve: false)
+        }
     }
 }

@@ -70,6 +70,7 @@ final class ErasureBackend<Host: PGHost> {
         parts.scanner.tick()
         parts.folds.tick()
         parts.folds.retryDelayedWrites()
+        parts.writer.retryRefusedOverwrites()
     }
 
     /// The OSD has a free recovery slot.
@@ -90,8 +91,10 @@ final class ErasureBackend<Host: PGHost> {
 
     // MARK: Requests
 
-    /// True if the write must wait for a fold. The backend later wakes the requests that wait for the object.
-    func mustDelay(_ request: OperationRequest) -> Bool { parts.folds.mustWaitForFolds(request) }
+    /// True if the write must wait for a fold or space. The backend later wakes the requests that wait for the object.
+    func mustDelay(_ request: OperationRequest) -> Bool {
+        parts.folds.mustWaitForFolds(request) || parts.writer.mustWaitForSpace(request)
+    }
 
     /// A request has begun to wait for the object.
     func requestQueued(for head: ObjectID) { parts.writer.storeBasesAhead(of: head) }
@@ -154,6 +157,21 @@ final class ErasureBackend<Host: PGHost> {
     // MARK: Space
 
     var hasFullShardHolder: Bool { parts.client.hasFullShardHolder }
+
+    /// False if the PG is full, and this overwrite would need overlay slots.
+    func mayOverwrite(_ request: OperationRequest) -> Bool {
+        !pg.isFull || store.layoutSummary(of: request.object) == nil || parts.writer.mayOverwriteStripes(request)
+    }
+
+    /// False if all stripes of the range were encoded after the head's newest clone was made.
+    func mayShareStripes(_ range: Range<UInt64>, of head: ObjectID) -> Bool {
+        guard let layout = store.layout(of: head), layout.summary.base != nil,
+            layout.newestClone == store.snapSet(of: head).clones.last
+        else { return true }
+        let width = layout.summary.chunkSize * scheme.dataShards
+        return !(Int(range.lowerBound) / width...Int(range.upperBound - 1) / width).allSatisfy(
+            layout.ownStripes.contains)
+    }
 
     func fullnessReported(by osd: OSDID, isFull: Bool) {
         parts.client.recordFullness(ofShardHolder: osd, isFull: isFull)

@@ -24,10 +24,14 @@ enum DirectWriteOutcome {
 ///
 /// Direct writes to one object run one at a time, but the bases for queued writes are stored in advance. A write uses
 /// its prepared base only if the encoding plan has not changed in the meantime.
+///
+/// In a full PG of a pool with compression, overwrites of coded blocks are direct writes too, however small. So each shard
+/// holder can delay or refuse them before anything changes.
 final class ErasureWriter<Host: PGHost> {
     private let pg: PGServices<Host>
     private unowned(unsafe) let parts: ErasureParts<Host>
     private var chains = BaseChains()
+    private var refused = RefusedOverwrites()
 
     init(_ pg: PGServices<Host>, parts: ErasureParts<Host>) {
         self.pg = pg
@@ -66,7 +70,15 @@ final class ErasureWriter<Host: PGHost> {
             (isPlain ? nil : old) ?? ObjectLayout(plainSize: plainSize, extents: extents), of: object,
             isStored: !isPlain,
             fetched: Dictionary(execution.fetched.map { ($0.offset, $0.data) }, uniquingKeysWith: { $1 }))
-        try apply(changes, to: &edit, direct: execution.directBase)
+        if let overwrite = stripeOverwrite(for: changes, in: edit.layout, execution) {
+            execution.overwritesStripes = true
+            guard case .stored(let base)? = execution.directBase else {
+                throw overwrite.nextNeed(after: execution.fetched)
+            }
+            overwrite.apply(base, to: &edit)
+        } else {
+            try apply(changes, to: &edit, direct: execution.directBase)
+        }
         parts.folds.recordChanges(to: object, reset == nil ? edit.changedBlocks : [0..<ObjectLayout.maxBlocks])
         execution.draft.replaceOperations(to: stored + edit.finish())
     }
@@ -121,6 +133,33 @@ final class ErasureWriter<Host: PGHost> {
         return direct == nil ? .base(plan, data: data[inner]) : nil
     }
 
+    // MARK: Full PGs
+
+    private var overwritesStripes: Bool {
+        host.compresses(pg.id.pool) && pg.isFull && parts.client.hasEnoughShardHolders
+    }
+
+    func mayOverwriteStripes(_ request: OperationRequest) -> Bool {
+        overwritesStripes && request.steps.count(where: \.changesData) == 1 && !refused.mustFail(request.object)
+    }
+
+    /// A write also waits for its object's fold, which frees space, and which new stripes would cancel.
+    func mustWaitForSpace(_ request: OperationRequest) -> Bool {
+        request.isWrite
+            && (refused.mustWait(request.object) || parts.folds.isFolding(request.object) && overwritesStripes)
+    }
+
+    func retryRefusedOverwrites() { refused.tick().forEach(pg.wake) }
+
+    private func stripeOverwrite(for changes: [Transaction.Operation], in layout: ObjectLayout, _ execution: Execution)
+        -> StripeOverwrite?
+    {
+        guard execution.overwritesStripes || execution.directBase == nil && mayOverwriteStripes(execution.request),
+            changes.count == 1, case .write(let object, let offset, let data) = changes[0]
+        else { return nil }
+        return StripeOverwrite(data, at: offset, in: layout, parts.bases.encodingPolicy(for: object))
+    }
+
     // MARK: Direct writes
 
     /// Stores the base for a write that holds the object lock, and then continues the write.
@@ -134,6 +173,14 @@ final class ErasureWriter<Host: PGHost> {
                 parts.bases.retainForWrite(of: head, naming: base)
             }
             pg.continueWrite(&execution)
+        }
+        if execution.overwritesStripes {
+            releasePreparedBases(of: head)
+            parts.bases.storeBase(plan, data: data, of: head, for: .overwrite) { [unowned self] base in
+                refused.record(isStored: base != nil, head)
+                if let base { resume(.stored(base)) } else { pg.restartWrite(execution) }
+            }
+            return
         }
         if let link = chains.takePreparedBase(for: execution.request.id, to: head, plan) {
             host.occurred(.baseStoredAhead)
@@ -187,7 +234,16 @@ final class ErasureWriter<Host: PGHost> {
 
     func endUnusedChains() { chains.heads.forEach(endUnusedChain) }
 
-    func cancel() { chains = BaseChains() }
+    func cancel() { (chains, refused) = (BaseChains(), RefusedOverwrites()) }
+}
+
+extension ObjectOperation {
+    fileprivate var changesData: Bool {
+        switch self {
+        case .write, .writeSame, .writeFull, .append, .zero, .truncate, .remove: true
+        default: false
+        }
+    }
 }
 
 extension Transaction.Operation {

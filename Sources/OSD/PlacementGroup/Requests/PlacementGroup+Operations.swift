@@ -209,8 +209,7 @@ extension PlacementGroup {
     }
 
     /// True if the step needs no new space here: it overwrites data that no snapshot shares, or creates an object that
-    /// exists. A member whose copy is allocated differently may still refuse it. In an object with a layout, an
-    /// overwrite may need overlay slots. It is then allowed at the pool's quota, but not on a full OSD.
+    /// exists. A member whose copy is allocated differently may still refuse it.
     private func isInPlaceOverwrite(_ step: ObjectOperation, in execution: Execution) -> Bool {
         let draft = execution.draft
         if case .create = step { return draft.exists }
@@ -225,7 +224,7 @@ extension PlacementGroup {
         guard !members.contains(where: { $0.isFull && $0.missing.count >= PGLimits.missingObjects / 2 }) else {
             return false
         }
-        guard !range.isEmpty, store.layoutSummary(of: draft.object) == nil || !isFull, draft.keepsBlocks,
+        guard !range.isEmpty, erasure?.mayOverwrite(execution.request) != false, draft.keepsBlocks,
             host.takesOverwrites,
             !isShared(range, of: draft.object, under: execution.request.context)
         else { return false }
@@ -238,8 +237,8 @@ extension PlacementGroup {
         if context.snaps.contains(where: { $0 > set.sequence && !isRemoved($0) }) { return true }
         guard !set.clones.isEmpty else { return false }
         // After a rollback, the head shares blocks with a clone that is not the newest.
-        return isErasureCoded || set.changed(offset: range.lowerBound, length: UInt64(range.count))
-            || host.spaceNeeded(toWrite: [range], of: head) > 0
+        return set.changed(offset: range.lowerBound, length: UInt64(range.count))
+            || erasure?.mayShareStripes(range, of: head) ?? (host.spaceNeeded(toWrite: [range], of: head) > 0)
     }
 
     /// Writes whose offset or content has to be computed.

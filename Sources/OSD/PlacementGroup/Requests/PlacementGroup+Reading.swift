@@ -58,6 +58,8 @@ struct Execution {
     /// Whether the request has waited for data or for a base.
     var hasRead = false
     var directBase: DirectWriteOutcome?
+    /// True once the write has begun as a `StripeOverwrite`.
+    var overwritesStripes = false
 
     /// True if snapshots share data with the object, or may share some after the request.
     var mayShareData: Bool { !draft.flags.isEmpty || !request.context.isNone }

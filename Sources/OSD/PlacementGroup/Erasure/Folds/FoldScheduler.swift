@@ -26,6 +26,8 @@ final class FoldScheduler<Host: PGHost> {
 
     var count: Int { folds.count }
 
+    func isFolding(_ head: ObjectID) -> Bool { folds[head] != nil }
+
     /// Records the blocks that a client changes, so that a fold in progress leaves them in the overlay.
     func recordChanges(to head: ObjectID, _ blocks: [Range<Int>]) { folds.recordChanges(to: head, blocks) }
 

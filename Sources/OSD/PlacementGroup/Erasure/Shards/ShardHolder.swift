@@ -126,10 +126,11 @@ public final class ShardHolder<Host: ShardHolderHost> {
         // Writing less than an allocation unit may copy the rest of it from the source, so load that too.
         let inherited = put.source.map { Self.chunkOperations(of: put, to: $0.stored) } ?? []
         guard loadIfNeeded(.operations(operations + inherited)) else { return false }
-        if put.purpose == .rebuild || put.purpose == .move, !loadIfNeeded(.recovery(operations)) { return false }
+        let isRecovery = put.purpose == .rebuild || put.purpose == .move
+        if isRecovery, !loadIfNeeded(.recovery(operations)) { return false }
         let exists = host.size(of: target) != nil
         // Shards are immutable. If the shard already exists, this request is a duplicate.
-        if exists, put.purpose == .write || put.purpose == .reclaim {
+        if exists, !isRecovery {
             sendWhenDurable(.done, for: job)
             return true
         }
@@ -160,7 +161,7 @@ public final class ShardHolder<Host: ShardHolderHost> {
         commit(transaction)
         // Deduplicate the new shard against the object's other shards. Skip this after a repair, because they may have
         // the same bad chunks.
-        if put.purpose == .rebuild || put.purpose == .move, !put.shard.isPartial, !isRepair {
+        if isRecovery, !put.shard.isPartial, !isRepair {
             restoreSharing(of: put.shard, table, for: job, withNewer: true)
         }
         sendWhenDurable(.done, for: job)
