@@ -10,6 +10,8 @@ public struct CompressionUsage: Hashable, Sendable {
     public var pendingBytes: UInt64
     /// True while the store lists the pool's existing objects. `pendingBytes` lacks those that it has not reached.
     public var isListing = false
+    /// True if writes have often waited for compression to free space in the last seconds.
+    public var delaysWrites = false
 
     public init(plainBytes: UInt64 = 0, storedBytes: UInt64 = 0, pendingBytes: UInt64 = 0) {
         (self.plainBytes, self.storedBytes, self.pendingBytes) = (plainBytes, storedBytes, pendingBytes)
@@ -23,16 +25,17 @@ public struct CompressionUsage: Hashable, Sendable {
         storedBytes &+= other.storedBytes
         pendingBytes &+= other.pendingBytes
         isListing = isListing || other.isListing
+        delaysWrites = delaysWrites || other.delaysWrites
     }
 
     package init(from reader: inout ByteReader) throws(WireError) {
         self.init(
             plainBytes: try reader.readU64(), storedBytes: try reader.readU64(), pendingBytes: try reader.readU64())
-        isListing = try reader.readBool()
+        (isListing, delaysWrites) = (try reader.readBool(), try reader.readBool())
     }
 
     package func encode(into writer: inout ByteWriter) {
         for value in [plainBytes, storedBytes, pendingBytes] { writer.writeU64(value) }
-        writer.writeBool(isListing)
+        for flag in [isListing, delaysWrites] { writer.writeBool(flag) }
     }
 }

@@ -175,6 +175,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
             try reserveRecordSpace(for: transaction)
             let batch = journal.currentOrNewBatch(nextObject: nextObject)
             let isLogged = transaction.logEntry != nil
+            recoveryCompressor.selectUnits(of: transaction.operations)
             for operation in transaction.operations { try apply(operation, isLogged: isLogged, to: batch, &keyWriter) }
             if let (pg, entry) = transaction.logEntry { setPGKey(entry, of: pg, &keyWriter) }
             return batch
@@ -272,6 +273,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         let isQuiet = journal.secondPassed(directBytes: ownCounters.directBytes, superblock)
         secondsSinceRead += 1
         rewriter.secondPassed()
+        throttle.secondPassed()
         recoveryCompressor.secondPassed()
         logEpoch()
         if isQuiet {

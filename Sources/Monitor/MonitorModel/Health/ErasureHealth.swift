@@ -16,7 +16,8 @@ extension ClusterView {
                 let full = shardHolders.first { watch.reports[$0]?.statistics.isFull == true }
                 let name = "pg \(state.id) of pool '\(pool.name)'"
                 if let full {
-                    lines.append("\(name) takes no writes: \(full) is full")
+                    lines.append(
+                        "\(name) takes \(pool.compression.isOn ? "only overwrites" : "no writes"): \(full) is full")
                 } else if shardHolders.count < needed {
                     let overlay = TextFormat.bytes(state.statistics?.counts.replicatedBytes ?? 0)
                     let reason =

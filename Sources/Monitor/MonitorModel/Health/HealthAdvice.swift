@@ -9,6 +9,7 @@ package enum HealthAdvice {
         return [
             "OSD_NEARFULL": space, "OSD_FULL": "writes that need space are refused: " + space,
             "OSD_OVERCOMMITTED": "new data that compresses worse needs more space: " + space,
+            "OSD_WRITES_THROTTLED": "with more free space, writes need not wait: " + space,
             "PG_RECOVERY_FULL": "copies stay missing until there is space: " + space,
             "PG_BACKFILL_FULL": "data moves only to OSDs that are less than 90 % full: " + space,
             "SPARE_SPACE_LOW": "after such a failure, some data would stay degraded: " + space,

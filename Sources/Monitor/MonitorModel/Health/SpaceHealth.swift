@@ -31,18 +31,25 @@ extension ClusterView {
             "OSD_FULL", .error, "\(full.count) full osd(s)", full.count,
             full.map(line) + refusedOverwrites(on: full, states))
         checkOvercommitment(of: full + near, add)
+        let slow = reporting.filter {
+            map.isUp($0) && watch.reports[$0]?.statistics.compression.values.sum.delaysWrites == true
+        }
+        add(
+            "OSD_WRITES_THROTTLED", .warning, "writes wait for compression to free space on \(slow.count) osd(s)",
+            slow.count, slow.map(line))
         checkStoppedRepairs(states, add)
         if full.isEmpty, near.isEmpty { checkSpareSpace(states, add) }
     }
 
-    /// Health details for the erasure-coded pools on full OSDs. These pools refuse even overwrites, because an
-    /// overwrite needs new space.
+    /// Health details for the erasure-coded pools on full OSDs. Without compression, they refuse even overwrites,
+    /// because these need new space.
     private func refusedOverwrites(on full: [OSDID], _ states: [PGState]) -> [String] {
         guard !full.isEmpty else { return [] }
         let affected = states.filter { $0.pg.placement.shardHolders.contains(where: full.contains) }
         return Dictionary(grouping: affected, by: \.id.pool).sorted { $0.key < $1.key }.compactMap { id, pgs in
             map.pools[id].map {
-                "pool '\($0.name)' is erasure-coded: overwrites fail too, in \(pgs.count) of its \($0.groupCount) pgs"
+                "pool '\($0.name)' is erasure-coded: overwrites \($0.compression.isOn ? "are slow" : "fail too"), "
+                    + "in \(pgs.count) of its \($0.groupCount) pgs"
             }
         }
     }

@@ -13,7 +13,9 @@ extension ObjectStore {
     public func compresses(_ pool: PoolID) -> Bool { rewriter.policies?[pool] != nil }
 
     /// What is saved and what is left to do, for each pool that has a policy or compressed data.
-    public var compressionUsage: [PoolID: CompressionUsage] { rewriter.usage(commitPoint: journal.durableCommitPoint) }
+    public var compressionUsage: [PoolID: CompressionUsage] {
+        throttle.markingDelays(in: rewriter.usage(commitPoint: journal.durableCommitPoint))
+    }
 
     /// True while any unit has yet to be examined, cold or not.
     public var isRewriting: Bool { rewriter.hasWork || compressionUsage.values.contains { $0.pendingBytes > 0 } }
@@ -60,14 +62,17 @@ extension ObjectStore {
         closeBatchIfFull()
     }
 
-    /// Writes a whole unit in compressed form, if that was prepared for it.
-    func writePrepared(_ data: Bytes, to object: CachedObject, _ index: Int, _ batch: Batch) throws(StoreError) -> Bool
-    {
-        guard let result = recoveryCompressor.take(data, index, of: object.id), rewriter.tracks(object.id) else {
+    /// Stores a write to one unit as it was prepared for recovery. False if the caller must write the blocks.
+    func write(_ form: PreparedForm, to object: CachedObject, _ index: Int, _ batch: Batch) throws(StoreError) -> Bool {
+        switch form {
+        case .alreadyStored: return true
+        case .loose:
+            object.setUnit(index, UnitRecord(extent: .absent))
             return false
+        case .compressed(let result):
+            try write(result, to: object, index, batch)
+            ownCounters.precompressedUnits += 1
+            return true
         }
-        try write(result, to: object, index, batch)
-        ownCounters.precompressedUnits += 1
-        return true
     }
 }

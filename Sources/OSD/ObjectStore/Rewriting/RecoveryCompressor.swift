@@ -1,12 +1,22 @@
 import Storage
 import Wire
 
-/// Compresses the whole units that recovery is about to write, so that they never take their plain size. The rewriter
+/// How a write of recovery stores its blocks of one unit.
+enum PreparedForm {
+    /// A few blocks that did not compress.
+    case loose
+    /// This includes the blocks of the unit's later writes.
+    case compressed(CompressedBlocks)
+    case alreadyStored
+}
+
+/// Compresses the units that recovery is about to write, so that they never take their plain size. The rewriter
 /// handles the rest of the data. A result is used only for a write of the same bytes.
 final class RecoveryCompressor<Device: BlockDevice> {
     private struct Arrival {
         let number: UInt64
         let object: ObjectID
+        let maxLooseBlocks: Int
         /// By the index of their unit.
         var tasks: [Int: CompressionTask]
         /// The load that waits; nil once the tasks have run.
@@ -17,6 +27,8 @@ final class RecoveryCompressor<Device: BlockDevice> {
     private unowned let device: Device
     private var arrivals: [Arrival] = []
     private var lastNumber: UInt64 = 0
+    /// The prepared units that the current transaction has yet to write.
+    private var selected: [Int: (form: PreparedForm, bytesLeft: Int)] = [:]
 
     init(device: Device) { self.device = device }
 
@@ -24,23 +36,19 @@ final class RecoveryCompressor<Device: BlockDevice> {
 
     /// Returns true if nothing is left to compress for the need. Otherwise `complete` will return the token.
     func prepare(_ need: StoreNeed, token: UInt64, policy: (ObjectID) -> CompressionPolicy?) -> Bool {
-        guard case .recovery(let operations) = need, let object = operations.last?.object, let policy = policy(object)
+        guard case .recovery(let operations) = need, let object = operations.last?.object, let policy = policy(object),
+            let writes = UnitWrites(operations)
         else { return true }
-        let size = StoreLimits.unitSize
-        let goal = CompressionGoal(
-            algorithm: policy.algorithm, maxBlocks: policy.maxBlocks(for: StoreLimits.blocksPerUnit))
         var tasks: [Int: CompressionTask] = [:]
-        for case .write(object, let offset, let data) in operations where goal.maxBlocks > 0 {
-            for start in stride(from: (size - Int(offset) % size) % size, through: data.count - size, by: size) {
-                let index = (Int(offset) + start) / size, plain = data[start..<start + size]
-                if find(plain, index, of: object) == nil {
-                    tasks[index] = CompressionTask(plain, blocks: .max, goal: goal)
-                }
-            }
+        for (index, unit) in writes.units where find(unit, index, of: object) == nil {
+            let goal = CompressionGoal(
+                algorithm: policy.algorithm, maxBlocks: policy.maxBlocks(for: unit.blocks.nonzeroBitCount))
+            tasks[index] = CompressionTask(unit.plain, blocks: unit.blocks, goal: goal.maxBlocks > 0 ? goal : nil)
         }
         guard !tasks.isEmpty else { return true }
         lastNumber += 1
-        arrivals.append(Arrival(number: lastNumber, object: object, tasks: tasks, token: token))
+        let most = min(policy.maxBlocks(for: StoreLimits.blocksPerUnit), StoreLimits.blocksPerUnit - 1)
+        arrivals.append(Arrival(number: lastNumber, object: object, maxLooseBlocks: most, tasks: tasks, token: token))
         device.compute({ [tasks] in for task in tasks.values { task.run() } }, tag: IOTag(.recovery, lastNumber))
         return false
     }
@@ -52,14 +60,37 @@ final class RecoveryCompressor<Device: BlockDevice> {
         return token
     }
 
-    func hasUnits(of object: ObjectID) -> Bool { arrivals.contains { $0.object == object } }
+    /// Finds the prepared units of the transaction that is applied next.
+    func selectUnits(of operations: [Transaction.Operation]) {
+        guard arrivals.contains(where: { arrival in operations.contains { $0.object == arrival.object } }),
+            let writes = UnitWrites(operations)
+        else { return }
+        for (index, unit) in writes.units {
+            guard let position = find(unit, index, of: writes.object) else { continue }
+            if let result = arrivals[position].tasks.removeValue(forKey: index)?.result {
+                selected[index] = (.compressed(result), unit.plain.count)
+            } else if unit.blocks.nonzeroBitCount <= arrivals[position].maxLooseBlocks {
+                selected[index] = (.loose, unit.plain.count)
+            }
+            if arrivals[position].tasks.isEmpty { arrivals.remove(at: position) }
+        }
+    }
 
-    /// The compressed form of a unit that is being written; nil if there is none.
-    func take(_ plain: Bytes, _ index: Int, of object: ObjectID) -> CompressedBlocks? {
-        guard let position = find(plain, index, of: object) else { return nil }
-        let task = arrivals[position].tasks.removeValue(forKey: index)
-        if arrivals[position].tasks.isEmpty { arrivals.remove(at: position) }
-        return task?.result
+    var hasSelectedUnits: Bool { !selected.isEmpty }
+
+    /// The form of a write of so many bytes to one unit; nil if it stays plain. While units are selected, every write
+    /// must ask. A plain unit that is changed in place stays plain, because no space was reserved for it.
+    func take(_ bytes: Int, of object: CachedObject, _ index: Int, replacesUnit: Bool) -> PreparedForm? {
+        guard let (form, bytesLeft) = selected.removeValue(forKey: index) else { return nil }
+        switch form {
+        case .loose:
+            return object.unit(index) == nil && object.record?.size ?? 0 > StoreLimits.maxSmallObjectBytes ? form : nil
+        case .compressed where !replacesUnit && object.unit(index)?.isPacked == false:
+            return nil
+        case .compressed, .alreadyStored:
+            if bytes < bytesLeft { selected[index] = (.alreadyStored, bytesLeft - bytes) }
+            return form
+        }
     }
 
     /// Drops the results for writes that were refused or abandoned.
@@ -68,7 +99,9 @@ final class RecoveryCompressor<Device: BlockDevice> {
         arrivals.removeAll { $0.seconds > RewriteLimits.recoverySeconds }
     }
 
-    private func find(_ plain: Bytes, _ index: Int, of object: ObjectID) -> Int? {
-        arrivals.firstIndex { $0.token == nil && $0.object == object && $0.tasks[index]?.plain == plain }
+    private func find(_ unit: (blocks: UInt16, plain: Bytes), _ index: Int, of object: ObjectID) -> Int? {
+        arrivals.firstIndex {
+            $0.token == nil && $0.object == object && $0.tasks[index].map { ($0.blocks, $0.plain) == unit } == true
+        }
     }
 }

@@ -35,12 +35,17 @@ enum RewriteLimits {
 
     /// Free units that writes leave to the rewriter. It needs new space before it can free any.
     static let reservedUnits = 4
-    /// Space is short from this many bytes below the limit for clients.
+    /// Space may be short from this many bytes below the limit for clients.
     static let shortageMarginBytes: UInt64 = 16 << 20
-    /// While space is short, the rewriter must examine this many units for each one written, because it may free
-    /// only an eighth of each. Writes wait when it is `allowedLag` units behind.
+    /// From this many bytes below that limit, the OSD counts as full, or does so after writes within the allowed lag.
+    static let fullMarginBytes: UInt64 = 6 << 20
+    /// While space is short, the rewriter must examine this many units for each 64 KiB written, because it may free
+    /// only an eighth of each. It must also gain on small writes. Writes wait when it is `allowedLag` units behind.
     static let examinedPerWrittenUnit = 8
+    static let minExaminedPerWrite = 2
     static let allowedLag = 256
+    /// Waits are reported if this many of the last eight seconds had one.
+    static let reportedDelaySeconds = 3
     /// After this many compressing steps or seconds of work in vain, no write waits for the rewriter to free space.
     static let stepsWithoutGain = 64
     static let secondsWithoutGain = 20

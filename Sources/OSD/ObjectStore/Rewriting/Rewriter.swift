@@ -65,6 +65,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
 
     var isCompressing: Bool { phase == .compressing }
     var hasWork: Bool { queue.backlog.count > 0 || queue.needsScan || hasGapsToClose }
+    var isAtRest: Bool { !hasWork && policies?.allSatisfy { !queue.isListing($0.key, for: $0.value) } == true }
     var isWorking: Bool { queue.backlog.count > 0 && canWork }
     var examinedUnits: Int { queue.backlog.examinedUnits }
     var mayFreeSpace: Bool {

@@ -1,11 +1,13 @@
 import KeyValueStore
 import Storage
+import Wire
 
 /// Delays writes that need space in a pool with compression, while the rewriter frees some. To the owner, such a wait
 /// is a load.
 ///
-/// When space is short, writes may be only a little ahead of the rewriter. A write that does not fit waits until it
-/// does, or until nothing more can be freed.
+/// Near the limit, writes may take half of the space that was left when the rewriter last had no work. So bursts and
+/// busy blocks run at full speed, and one rewrite serves many writes. Beyond that, space is *short*: writes may be only
+/// a little ahead of the rewriter. A write that does not fit waits until it does, or until nothing more can be freed.
 final class WriteThrottle<Device: BlockDevice, Keys: KeyValueStore> {
     private let allocator: ExtentAllocator<Device, Keys>
     private let estimator: SpaceEstimator<Device, Keys>
@@ -15,6 +17,10 @@ final class WriteThrottle<Device: BlockDevice, Keys: KeyValueStore> {
     /// The number of examined units at which the rewriter has caught up with the writes.
     private var target = 0
     private(set) var delayedWrites: UInt64 = 0
+    /// The least `liveBytes` since the rewriter had no work, and whether the OSD has been full all that time.
+    private var atRest: (bytes: UInt64, isFull: Bool)?
+    /// A bit for each of the last seconds in which a client's write waited.
+    private var delaySeconds: UInt8 = 0
 
     init(
         allocator: ExtentAllocator<Device, Keys>, estimator: SpaceEstimator<Device, Keys>,
@@ -26,7 +32,24 @@ final class WriteThrottle<Device: BlockDevice, Keys: KeyValueStore> {
     var isIdle: Bool { waiting.isEmpty }
     var isRewritingUrgent: Bool { !waiting.isEmpty || isSpaceShort }
 
+    /// The used space without the gaps in divided units.
+    private var liveBytes: UInt64 {
+        allocator.space.usage.used - UInt64(allocator.space.units.freePartBlocks * StoreLimits.blockSize)
+    }
+
+    /// Recent writes should not make an OSD full. If it is full anyway, they may use the reserve.
     private var isSpaceShort: Bool {
+        guard isNearLimit else { return false }
+        guard let atRest else { return true }
+        let growth = max(liveBytes, atRest.bytes + 1) - atRest.bytes
+        return atRest.isFull ? !allocator.space.isWithinLimit(growth, as: .recovery) : isFull(adding: growth)
+    }
+
+    private func isFull(adding bytes: UInt64) -> Bool {
+        !allocator.space.isWithinLimit(bytes + RewriteLimits.fullMarginBytes, as: .client)
+    }
+
+    private var isNearLimit: Bool {
         let margin = min(RewriteLimits.shortageMarginBytes, allocator.space.usage.total / 4)
         return !allocator.space.isWithinLimit(margin, as: .client)
     }
@@ -34,31 +57,55 @@ final class WriteThrottle<Device: BlockDevice, Keys: KeyValueStore> {
     /// False once overwrites of compressed data have used all the space that they may.
     var takesOverwrites: Bool { allocator.space.isWithinLimit(1, as: .recovery) }
 
+    func secondPassed() {
+        delaySeconds = delaySeconds << 1 | (waiting.contains { $0.bytes != nil } ? 1 : 0)
+        if !rewriter.isActive {
+            atRest = nil
+        } else if rewriter.isAtRest {
+            atRest = (liveBytes, isFull(adding: 0))
+        } else {
+            atRest = atRest.map { (min($0.bytes, liveBytes), $0.isFull && isFull(adding: 0)) }
+        }
+    }
+
+    /// All pools with compression share the space, so their writes wait alike.
+    func markingDelays(in usage: [PoolID: CompressionUsage]) -> [PoolID: CompressionUsage] {
+        var marked = usage
+        for pool in usage.keys {
+            marked[pool]?.delaysWrites = delaySeconds.nonzeroBitCount >= RewriteLimits.reportedDelaySeconds
+        }
+        return marked
+    }
+
     /// Returns true if the write must wait. Its records must be loaded.
     func delay(_ need: StoreNeed, token: UInt64, committedLSN: UInt64) -> Bool {
         var bytes: UInt64?
-        var recovered = 0
+        let written: Int
         switch need {
         case .record, .extents:
             return false
         case .write(let id, let offset, let length):
-            guard rewriter.tracks(id), isSpaceShort else { return false }
+            guard rewriter.tracks(id), isNearLimit else { return false }
             bytes = estimator.minBytesNeeded(toWrite: offset..<offset + length, of: id)
+            written = Int(length)
         case .operations(let operations):
-            guard isTracked(operations), isSpaceShort else { return false }
+            guard isTracked(operations), isNearLimit else { return false }
             bytes = estimator.minBytesNeeded(of: operations, inPlace: allocator.space.isFull)
+            written = Transaction(operations).spaceNeeded.bytes
         case .recovery(let operations):
-            guard isSpaceShort || allocator.space.fullness > .ok, isTracked(operations) else { return false }
-            recovered = Transaction(operations).spaceNeeded.bytes
+            guard isNearLimit || allocator.space.fullness > .ok, isTracked(operations) else { return false }
+            written = Transaction(operations).spaceNeeded.bytes
         }
-        guard bytes != 0, mustWait(for: bytes, committedLSN: committedLSN) else {
-            let units = (Int(bytes ?? 0) + recovered + StoreLimits.unitSize - 1) / StoreLimits.unitSize
+        guard bytes != 0 else { return false }
+        guard mustWait(for: bytes, committedLSN: committedLSN) else {
+            let units = written * RewriteLimits.examinedPerWrittenUnit / StoreLimits.unitSize
             target = max(rewriter.isWorking ? target : 0, rewriter.examinedUnits)
-            target += units * RewriteLimits.examinedPerWrittenUnit
+            if bytes == nil || isSpaceShort { target += max(units, RewriteLimits.minExaminedPerWrite) }
             return false
         }
         waiting.append((token, bytes))
         delayedWrites += 1
+        if bytes != nil { delaySeconds |= 1 }
         return true
     }
 

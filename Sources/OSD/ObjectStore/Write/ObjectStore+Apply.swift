@@ -232,18 +232,16 @@ extension ObjectStore {
             if isOverwritingUnits, whole > 0 {
                 whole = allocator.hasOwnExtent(object, at / unitSize, for: StoreLimits.blocksPerUnit) ? 0 : 1
             }
-            if whole > 0, recoveryCompressor.hasUnits(of: object.id) {
-                let unit = data[done..<done + unitSize], index = at / unitSize
-                if try !writePrepared(unit, to: object, index, batch) { try writeUnits(object, index, unit, batch) }
-                done += unitSize
-            } else if whole > 0 {
-                try writeUnits(object, at / unitSize, data[done..<done + whole * unitSize], batch)
-                done += whole * unitSize
+            let isPrepared = recoveryCompressor.hasSelectedUnits, index = at / unitSize
+            let count = whole > 0 && !isPrepared ? whole * unitSize : min(unitSize - within, data.count - done)
+            defer { done += count }
+            let form = isPrepared ? recoveryCompressor.take(count, of: object, index, replacesUnit: whole > 0) : nil
+            if let form, rewriter.tracks(object.id), try write(form, to: object, index, batch) { continue }
+            if whole > 0 {
+                try writeUnits(object, index, data[done..<done + count], batch)
             } else {
-                let count = min(unitSize - within, data.count - done)
-                try writeBlocks(object, at / unitSize, within, data[done..<done + count], batch)
+                try writeBlocks(object, index, within, data[done..<done + count], batch)
                 ownCounters.overwrittenUnits += count == unitSize ? 1 : 0
-                done += count
             }
         }
         let end = offset + UInt64(data.count)
