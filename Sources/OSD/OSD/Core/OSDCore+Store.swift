@@ -22,7 +22,7 @@ extension OSDCore {
         // The records of compressed units are four times as large.
         let data = store.compressionUsage.reduce(store.usage.used) { $0 + 4 * $1.value.plainBytes }
         let target = settings.memory(forData: data, hostShare: hostMemory / UInt64(osdsOnHost))
-        store.setCacheSize(Int(clamping: target - min(target, OSDLimits.memoryWithoutCaches)))
+        store.setMemoryBudget(Int(clamping: target - min(target, OSDLimits.memoryWithoutCaches)))
     }
 
     public func compresses(_ pool: PoolID) -> Bool { environment.store.compresses(pool) }

@@ -105,6 +105,6 @@ extension ObjectStore {
         workingSet.paddedToBlocks(id, offset: offset, data: data)
     }
 
-    /// Splits `bytes` among the record caches. They allocate the memory only as they fill.
-    public func setCacheSize(_ bytes: Int) { workingSet.setCacheSize(bytes) }
+    /// The record caches get what the allocator leaves of `bytes`. They take the memory only as they fill.
+    public func setMemoryBudget(_ bytes: Int) { workingSet.setCacheSize(bytes - allocator.space.units.memoryBytes) }
 }

@@ -7,6 +7,8 @@ import Wire
 /// subdivided unit has space.
 package struct SubdividedUnits {
     private struct Subdivision {
+        /// The unit's index in its list in `byLargestGap`.
+        var index: UInt32 = 0
         /// The mask of blocks in use, and the mask of blocks at which a part begins.
         var used: UInt16 = 0
         var starts: UInt16 = 0
@@ -16,8 +18,6 @@ package struct SubdividedUnits {
         var shared: UInt16 = 0
         /// Loose blocks, which the stored map lists apart from the other parts.
         var loose: UInt16 = 0
-        /// The unit's index in its list in `byLargestGap`.
-        var index: UInt32 = 0
 
         /// The length of the longest run of free blocks.
         var largestGap: Int {
@@ -43,11 +43,13 @@ package struct SubdividedUnits {
         }
     }
 
-    private var subdivisions = NumberTable<Subdivision>()
-    /// Unit numbers, grouped by their longest run of free blocks. The order in a group is arbitrary but deterministic.
+    private var subdivisions = UnitTable<Subdivision>()
+    /// The units with free blocks, grouped by their longest run. The order in a group is arbitrary but deterministic.
     private var byLargestGap = [[UInt32]](repeating: [], count: StoreLimits.blocksPerUnit + 1)
-    /// For shared parts, the number of references beyond the first.
-    private var extraReferences = NumberTable<UInt32>()
+    /// For shared parts, the number of references beyond the first, at the part's first block. From 255 on, the number
+    /// is in `largeCounts`.
+    private var extraReferences = UnitTable<InlineArray<16, UInt8>>()
+    private var largeCounts = UnitTable<InlineArray<16, UInt32>>()
     /// The unit that was subdivided last.
     private var newest: UInt32?
     /// The free blocks of all subdivided units.
@@ -56,32 +58,40 @@ package struct SubdividedUnits {
     package init() {}
 
     /// Parts with more than one reference.
-    package var shared: Int { extraReferences.count }
+    package private(set) var shared = 0
     /// The number of subdivided units.
     package var count: Int { subdivisions.count }
 
-    package func isSubdivided(_ unit: UInt32) -> Bool { subdivisions[UInt64(unit)] != nil }
+    package var memoryBytes: Int {
+        let tables = subdivisions.memoryBytes + extraReferences.memoryBytes + largeCounts.memoryBytes
+        return byLargestGap.reduce(tables) { $0 + $1.memoryBytes }
+    }
+
+    /// The free blocks for each block in use.
+    var gapRatio: Double { Double(freeBlocks) / Double(max(1, count * StoreLimits.blocksPerUnit - freeBlocks)) }
+
+    package func isSubdivided(_ unit: UInt32) -> Bool { subdivisions[unit] != nil }
 
     /// Whether the block belongs to a part that is in use.
     package func isUsed(_ block: Int, of unit: UInt32) -> Bool {
-        (subdivisions[UInt64(unit)]?.used ?? 0) & (1 << UInt16(block)) != 0
+        (subdivisions[unit]?.used ?? 0) & (1 << UInt16(block)) != 0
     }
 
     /// Whether exactly this part is in use.
     package func isUsed(_ extent: UnitExtent) -> Bool {
-        subdivisions[UInt64(extent.unit)]?.containsPart(extent) ?? false
+        subdivisions[extent.unit]?.containsPart(extent) ?? false
     }
 
     /// The blocks of a unit that have references; nil if it is not subdivided.
     func usedBlocks(of unit: UInt32) -> Int? {
-        subdivisions[UInt64(unit)].map { ($0.used & ~$0.dropped).nonzeroBitCount }
+        subdivisions[unit].map { ($0.used & ~$0.dropped).nonzeroBitCount }
     }
 
     /// The mask of a unit's loose blocks that have references.
-    func looseMask(of unit: UInt32) -> UInt16 { subdivisions[UInt64(unit)].map { $0.loose & ~$0.dropped } ?? 0 }
+    func looseMask(of unit: UInt32) -> UInt16 { subdivisions[unit].map { $0.loose & ~$0.dropped } ?? 0 }
 
     /// Declares a part that is in use to be a loose block, until it is released.
-    mutating func markLoose(_ part: UnitExtent) { subdivisions[UInt64(part.unit)]?.loose |= part.blocks }
+    mutating func markLoose(_ part: UnitExtent) { subdivisions[part.unit]?.loose |= part.blocks }
 
     // MARK: - Allocation
 
@@ -100,7 +110,7 @@ package struct SubdividedUnits {
 
     /// Allocates the first `count` adjacent free blocks of a unit.
     mutating func allocate(_ count: Int, in unit: UInt32) -> UnitExtent? {
-        guard let first = subdivisions[UInt64(unit)]?.firstFree(count) else { return nil }
+        guard let first = subdivisions[unit]?.firstFree(count) else { return nil }
         let extent = UnitExtent(unit: unit, first: first, count: count)
         return claim(extent) ? extent : nil
     }
@@ -114,10 +124,10 @@ package struct SubdividedUnits {
 
     /// Claims a given part. False when one of its blocks is in use.
     package mutating func claim(_ extent: UnitExtent) -> Bool {
-        guard var subdivision = subdivisions[UInt64(extent.unit)], subdivision.used & extent.blocks == 0 else {
+        guard var subdivision = subdivisions[extent.unit], subdivision.used & extent.blocks == 0 else {
             return false
         }
-        remove(subdivision, of: extent.unit)
+        unlist(subdivision, of: extent.unit)
         subdivision.used |= extent.blocks
         subdivision.starts |= 1 << UInt16(extent.first)
         put(subdivision, for: extent.unit)
@@ -126,65 +136,75 @@ package struct SubdividedUnits {
 
     /// Frees a part. True when no other part of the unit is in use; the unit is then no longer subdivided.
     package mutating func release(_ extent: UnitExtent) -> Bool {
-        guard var subdivision = subdivisions[UInt64(extent.unit)], isUsed(extent) else {
+        guard var subdivision = subdivisions[extent.unit], isUsed(extent) else {
             preconditionFailure("part \(extent) is not in use")
         }
-        remove(subdivision, of: extent.unit)
+        unlist(subdivision, of: extent.unit)
         subdivision.used &= ~extent.blocks
         subdivision.starts &= ~extent.blocks
         subdivision.dropped &= ~extent.blocks
         subdivision.loose &= ~extent.blocks
-        guard subdivision.used != 0 else { return true }
-        put(subdivision, for: extent.unit)
-        return false
+        if subdivision.used == 0 { subdivisions[extent.unit] = nil } else { put(subdivision, for: extent.unit) }
+        return subdivision.used == 0
     }
 
     private mutating func put(_ subdivision: Subdivision, for unit: UInt32) {
         var subdivision = subdivision
         let largestGap = subdivision.largestGap
         subdivision.index = UInt32(byLargestGap[largestGap].count)
-        byLargestGap[largestGap].append(unit)
-        subdivisions[UInt64(unit)] = subdivision
+        if largestGap > 0 { byLargestGap[largestGap].append(unit) }
+        subdivisions[unit] = subdivision
         freeBlocks += (~subdivision.used).nonzeroBitCount
     }
 
-    private mutating func remove(_ subdivision: Subdivision, of unit: UInt32) {
-        subdivisions.removeValue(for: UInt64(unit))
+    private mutating func unlist(_ subdivision: Subdivision, of unit: UInt32) {
         freeBlocks -= (~subdivision.used).nonzeroBitCount
         let largestGap = subdivision.largestGap
+        // All units may pass through each list, so a list must return its memory.
+        if byLargestGap[largestGap].capacity > 3 * byLargestGap[largestGap].count + 64 {
+            byLargestGap[largestGap] = byLargestGap[largestGap].withUnsafeBufferPointer { Array($0) }
+        }
         guard let last = byLargestGap[largestGap].popLast(), last != unit else { return }
         // The last unit in the list fills the gap.
         byLargestGap[largestGap][Int(subdivision.index)] = last
-        subdivisions[UInt64(last)]?.index = subdivision.index
+        subdivisions[last]?.index = subdivision.index
     }
 
     // MARK: - References
 
-    private static func key(_ extent: UnitExtent) -> UInt64 { UInt64(extent.unit) << 8 | UInt64(extent.part) }
-
     /// The number of references to a part; 0 if it is not in use.
     package func references(_ extent: UnitExtent) -> UInt32 {
-        guard let subdivision = subdivisions[UInt64(extent.unit)], subdivision.containsPart(extent),
+        guard let subdivision = subdivisions[extent.unit], subdivision.containsPart(extent),
             subdivision.dropped & extent.blocks == 0
         else { return 0 }
-        return subdivision.shared & extent.blocks == 0 ? 1 : (extraReferences[Self.key(extent)] ?? 0) + 1
+        return subdivision.shared & extent.blocks == 0 ? 1 : extraCount(of: extent) + 1
     }
 
     /// Adds references to a part that already has at least one.
     package mutating func share(_ extent: UnitExtent, times: UInt32 = 1) {
         precondition(references(extent) > 0, "part \(extent) is shared and has no reference")
-        extraReferences[Self.key(extent), default: 0] += times
-        subdivisions[UInt64(extent.unit)]?.shared |= 1 << UInt16(extent.first)
+        setExtraCount(of: extent, to: extraCount(of: extent) + times)
     }
 
     /// Decrements the part's reference count, which must be positive.
     package mutating func dropReference(to extent: UnitExtent) {
-        guard let others = extraReferences[Self.key(extent)] else {
-            subdivisions[UInt64(extent.unit)]?.dropped |= extent.blocks
-            return
-        }
-        extraReferences[Self.key(extent)] = others > 1 ? others - 1 : nil
-        if others == 1 { subdivisions[UInt64(extent.unit)]?.shared &= ~extent.blocks }
+        let others = extraCount(of: extent)
+        guard others == 0 else { return setExtraCount(of: extent, to: others - 1) }
+        subdivisions[extent.unit]?.dropped |= extent.blocks
+    }
+
+    private func extraCount(of part: UnitExtent) -> UInt32 {
+        let count = extraReferences[part.unit]?[Int(part.first)] ?? 0
+        return count < .max ? UInt32(count) : largeCounts[part.unit]?[Int(part.first)] ?? 0
+    }
+
+    private mutating func setExtraCount(of part: UnitExtent, to count: UInt32) {
+        let before = extraCount(of: part)
+        extraReferences.set(UInt8(clamping: count), for: part)
+        if max(before, count) >= UInt8.max { largeCounts.set(count >= UInt8.max ? count : 0, for: part) }
+        guard (before == 0) != (count == 0) else { return }
+        subdivisions[part.unit]?.shared ^= 1 << UInt16(part.first)
+        shared += count == 0 ? -1 : 1
     }
 
     // MARK: - Encoding
@@ -197,7 +217,7 @@ package struct SubdividedUnits {
 
     /// Encodes either the referenced loose blocks of a subdivided unit or its other parts, in the format of `MapPage`.
     func encode(_ unit: UInt32, loose: Bool, into writer: inout ByteWriter) {
-        let subdivision = subdivisions[UInt64(unit)] ?? Subdivision()
+        let subdivision = subdivisions[unit] ?? Subdivision()
         let listed = (loose ? subdivision.loose : ~subdivision.loose) & ~subdivision.dropped
         var shared = subdivision.shared & listed
         writer.writeU16(subdivision.used & listed)
@@ -209,5 +229,15 @@ package struct SubdividedUnits {
             writer.writeU32(references(extent))
             shared &= shared - 1
         }
+    }
+}
+
+extension UnitTable {
+    /// Sets the number at a part's first block. A unit with only zeros has no entry.
+    fileprivate mutating func set<Count: BinaryInteger>(_ count: Count, for part: UnitExtent)
+    where Value == InlineArray<16, Count> {
+        var counts = self[part.unit] ?? Value(repeating: 0)
+        counts[Int(part.first)] = count
+        self[part.unit] = counts.indices.allSatisfy { counts[$0] == 0 } ? nil : counts
     }
 }

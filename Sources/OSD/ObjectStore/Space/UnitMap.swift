@@ -10,6 +10,7 @@ struct UnitMap {
 
     /// Units in use.
     var used: Int { count - free }
+    var memoryBytes: Int { words.memoryBytes }
 
     /// Adds free units up to `total`.
     mutating func grow(to total: Int) {

@@ -13,7 +13,7 @@ struct Units {
     static let largeCountMark: UInt8 = 254
     /// Small objects share the unit.
     static let subdividedMark: UInt8 = 255
-    private var largeCounts = NumberTable<UInt32>()
+    private var largeCounts = UnitTable<UInt32>()
     /// Whole units with more than one reference.
     private var sharedUnits = 0
 
@@ -21,6 +21,7 @@ struct Units {
     var free: Int { map.free }
     /// Units in use.
     var used: Int { map.used }
+    var memoryBytes: Int { map.memoryBytes + counts.memoryBytes + largeCounts.memoryBytes + subdivided.memoryBytes }
 
     /// Adds free units up to `total`.
     mutating func grow(to total: Int) {
@@ -52,6 +53,7 @@ struct Units {
 
     /// The free blocks of all subdivided units.
     var freePartBlocks: Int { subdivided.freeBlocks }
+    var gapRatio: Double { subdivided.gapRatio }
 
     /// Lets small objects share a unit that was just allocated, and takes a part of it.
     mutating func subdivide(_ unit: UInt32, for count: Int) -> UnitExtent {
@@ -106,7 +108,7 @@ struct Units {
         return switch counts[Int(extent.unit)] {
         case Self.subdividedMark: extent.isPart ? subdivided.references(extent) : 0
         case _ where extent.isPart: 0
-        case Self.largeCountMark: largeCounts[UInt64(extent.unit)] ?? 0
+        case Self.largeCountMark: largeCounts[extent.unit] ?? 0
         case let count: UInt32(count)
         }
     }
@@ -130,7 +132,7 @@ struct Units {
         sharedUnits += (count > 1 ? 1 : 0) - (before > 1 ? 1 : 0)
         counts[Int(unit)] = UInt8(min(count, UInt32(Self.largeCountMark)))
         if count >= Self.largeCountMark || before == Self.largeCountMark {
-            largeCounts[UInt64(unit)] = count >= Self.largeCountMark ? count : nil
+            largeCounts[unit] = count >= Self.largeCountMark ? count : nil
         }
     }
 
@@ -148,7 +150,7 @@ struct Units {
         for unit in units(ofPage: page) {
             let count = counts[unit]
             writer.writeU8(count)
-            if count == Self.largeCountMark { writer.writeU32(largeCounts[UInt64(unit)] ?? 0) }
+            if count == Self.largeCountMark { writer.writeU32(largeCounts[UInt32(unit)] ?? 0) }
             if count == Self.subdividedMark { subdivided.encode(UInt32(unit), loose: false, into: &writer) }
         }
     }
