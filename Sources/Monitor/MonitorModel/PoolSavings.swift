@@ -8,6 +8,7 @@ import Wire
 package struct PoolSavings {
     /// Empty unless the pool is compressed, or still has compressed data.
     package private(set) var byOSD: [OSDID: CompressionUsage]
+    /// Negative if overwritten blocks and gaps take more than compression saves.
     private var savedShare = 0.0
     private let isOn: Bool
 
@@ -27,7 +28,7 @@ package struct PoolSavings {
             var usage = byOSD[osd] ?? CompressionUsage()
             let all = max(bytes, usage.plainBytes)
             plain += Double(all)
-            saved += Double(usage.savedBytes)
+            saved += Double(usage.plainBytes) - Double(usage.storedBytes)
             // An OSD that does not know the setting yet, or all the objects, is not done.
             guard isOn, byOSD[osd]?.isListing != false else { continue }
             usage.pendingBytes = max(usage.pendingBytes, all - usage.plainBytes, 1)
@@ -47,11 +48,12 @@ package struct PoolSavings {
 
     /// The space that so many plain bytes take on average. Copies on OSDs that are down count like the others.
     package func spaceUsed(by bytes: UInt64) -> UInt64 {
-        bytes - min(bytes, UInt64(min((Double(bytes) * savedShare).rounded(), 0x1p62)))
+        let change = UInt64(min((Double(bytes) * abs(savedShare)).rounded(), 0x1p62))
+        return savedShare < 0 ? bytes &+ change : bytes - min(bytes, change)
     }
 
     /// The space that a new copy of so many plain bytes will take. While compression is off, it is stored plain.
-    func spaceNeeded(toCopy bytes: UInt64) -> UInt64 { isOn ? spaceUsed(by: bytes) : bytes }
+    func spaceNeeded(toCopy bytes: UInt64) -> UInt64 { isOn ? min(bytes, spaceUsed(by: bytes)) : bytes }
 }
 
 extension Sequence<CompressionUsage> {

@@ -107,7 +107,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     private let buffer = BlockBuffer(count: StoreLimits.unitSize)
     private let geometry: StoreGeometry
     private let decoder: FrameDecoder
-    /// The compressed pieces that the records have.
+    /// The totals according to the records.
     private var totals = CompressedTotals()
 
     /// Finds the superblock; throws when there is none.
@@ -380,11 +380,11 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     /// True if the unit's extents are valid, so that its data can be checked.
     private mutating func hasValidExtent(_ unit: UnitRecord, _ number: UInt64, _ index: Int) -> Bool {
         let owner = owners[number]
-        if owner == nil {
+        if let id = owner?.id {
+            for layer in unit.layers where seen[layer.piece.firstExtent] == nil { totals.add(layer.piece, of: id) }
+            totals.addCorrection(unit.plainCorrection(at: index), of: id)
+        } else {
             reportFinding(.orphan, nil, "unit \(index) of object number \(number), which does not exist")
-        }
-        for layer in unit.layers {
-            if let piece = layer.piece.compressed, seen[piece.parts[0]] == nil { totals.add(piece) }
         }
         var isReadable = true
         unit.forEachExtent { isReadable = checkExtent($0, number, index) && isReadable }

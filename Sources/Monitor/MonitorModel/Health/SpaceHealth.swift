@@ -51,8 +51,8 @@ extension ClusterView {
     private func checkOvercommitment(of osds: [OSDID], _ add: AddCheck) {
         let lines = osds.sorted().compactMap { osd -> String? in
             guard let reported = watch.reports[osd]?.statistics else { return nil }
-            let saved = reported.compression.values.sum.savedBytes, share = usedShare(of: osd, adding: saved)
-            guard saved > 0, reported.isFull || share >= FullRatio.full else { return nil }
+            let usage = reported.compression.values.sum, share = usedShare(of: osd, adding: usage.savedBytes)
+            guard usage.storedBytes > 0, reported.isFull || share >= FullRatio.full else { return nil }
             return "without compression, \(osd) would be \(Int(min(share, 1e6) * 100)) % full"
         }
         add(

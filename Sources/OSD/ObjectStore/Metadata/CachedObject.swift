@@ -29,6 +29,7 @@ final class CachedObject {
     var recordChanged = false
     var changedUnits: [Int] = []
     var touched = false
+    private var correctionChange = 0
 
     // The state of `ObjectCache`.
     /// The `weight` that is counted towards the limit of the cache.
@@ -56,6 +57,7 @@ final class CachedObject {
 
     /// Replaces the record and drops all units, when the object is removed or created empty.
     func replace(with new: ObjectRecord?) {
+        if packedWeight > 0 { for index in 0..<unitCount { recordCorrection(of: nil, at: index) } }
         (record, units, positions, storedUnitsEnd, unloaded, packedWeight) = (new, [], [], 0, 0, 0)
     }
 
@@ -134,8 +136,16 @@ final class CachedObject {
     func setUnit(_ index: Int, _ unit: UnitRecord?) {
         precondition(unloaded == 0 || hasLoaded(index), "unit \(index) of \(id) is not loaded")
         guard position(of: index) != nil || unit != nil else { return }
+        if packedWeight > 0 || unit?.isPacked == true { recordCorrection(of: unit, at: index) }
         put(unit, at: index)
         if changedUnits.last != index { changedUnits.append(index) }
+    }
+
+    /// How the sum of `UnitRecord.plainCorrection` has changed since the last call.
+    func takeCorrectionChange() -> Int { exchange(&correctionChange, with: 0) }
+
+    private func recordCorrection(of new: UnitRecord?, at index: Int) {
+        correctionChange += (new?.plainCorrection(at: index) ?? 0) - (unit(index)?.plainCorrection(at: index) ?? 0)
     }
 
     private func put(_ unit: UnitRecord?, at index: Int) {

@@ -2,47 +2,90 @@ import KeyValueStore
 import Storage
 import Wire
 
-/// The sizes of each pool's compressed pieces. A shared piece counts once.
+/// The space that each pool's compressed pieces and loose blocks take, and the space that their data would take plain.
 ///
-/// A pool with such pieces has the key `Z`, with their plain bytes (u64) and their stored bytes (u64).
+/// Each piece counts once, with the blocks that it holds. The records of heads and shards correct this to whole units
+/// (`UnitRecord.plainCorrection`). Those of clones do not, because they would count shared units again.
+///
+/// A pool with such pieces has the key `Z`, with the plain bytes (i64) and the stored bytes (i64).
 package struct CompressedTotals {
-    package private(set) var byPool: [PoolID: CompressionUsage] = [:]
+    package struct Sizes: Equatable {
+        var plainBytes = 0
+        var storedBytes = 0
+    }
+
+    package private(set) var byPool: [PoolID: Sizes] = [:]
     private var changed: [PoolID] = []
 
     package init() {}
 
-    package mutating func add(_ piece: CompressedPiece) { update(for: piece) { $0 &+ $1 } }
+    /// Counts a piece of the object. With -1 for `times`, it no longer counts.
+    package mutating func add(_ piece: Piece, of object: ObjectID, times: Int = 1) {
+        guard piece.plainBlocks > 0 else { return }
+        let pool = piece.compressed?.pool ?? object.owningPool
+        add(plainBlocks: times * piece.plainBlocks, storedBlocks: times * piece.storedBlocks, to: pool)
+    }
 
-    mutating func remove(_ piece: CompressedPiece) { update(for: piece) { $0 - min($0, $1) } }
+    package mutating func addCorrection(_ blocks: Int, of object: ObjectID) {
+        guard blocks != 0, object.snap == .head || object.pool.poolOfShards != nil else { return }
+        add(plainBlocks: blocks, storedBlocks: 0, to: object.owningPool)
+    }
 
-    private mutating func update(for piece: CompressedPiece, _ combine: (UInt64, UInt64) -> UInt64) {
-        let blockSize = StoreLimits.blockSize
-        var usage = byPool[piece.pool] ?? CompressionUsage()
-        usage.plainBytes = combine(usage.plainBytes, UInt64(piece.layout.blocks.nonzeroBitCount * blockSize))
-        usage.storedBytes = combine(usage.storedBytes, UInt64(piece.layout.storedBlocks * blockSize))
-        byPool[piece.pool] = usage.plainBytes == 0 ? nil : usage
-        if !changed.contains(piece.pool) { changed.append(piece.pool) }
+    private mutating func add(plainBlocks: Int, storedBlocks: Int, to pool: PoolID) {
+        byPool[pool, default: Sizes()].plainBytes &+= plainBlocks * StoreLimits.blockSize
+        byPool[pool, default: Sizes()].storedBytes &+= storedBlocks * StoreLimits.blockSize
+        if !changed.contains(pool) { changed.append(pool) }
+    }
+
+    /// The totals, with so many bytes of gaps for each stored byte.
+    func usage(gapRatio: Double) -> [PoolID: CompressionUsage] {
+        byPool.mapValues { sizes in
+            let stored = UInt64(clamping: sizes.storedBytes), gaps = min(Double(stored) * gapRatio, 0x1p62)
+            return CompressionUsage(
+                plainBytes: UInt64(clamping: sizes.plainBytes), storedBytes: stored + UInt64(gaps.rounded()))
+        }
     }
 
     mutating func putChanges(_ writer: inout KeyBatchWriter) {
         while let pool = changed.popLast() {
             let key = StoreKeys.compressedTotals(pool)
-            guard let usage = byPool[pool] else {
+            guard let sizes = byPool[pool], sizes.storedBytes > 0 else {
+                byPool[pool] = nil
                 writer.remove(key)
                 continue
             }
-            let value = Bytes.encoding(capacity: 16) {
-                $0.writeU64(usage.plainBytes)
-                $0.writeU64(usage.storedBytes)
+            writer.put {
+                $0.writeRaw(key)
+            } value: {
+                $0.writeI64(Int64(sizes.plainBytes))
+                $0.writeI64(Int64(sizes.storedBytes))
             }
-            writer.put(key, value)
         }
     }
 
     package mutating func load(key: Bytes, value: Bytes) throws(WireError) {
         var reader = ByteReader(value)
         let pool = PoolID(Int64(bitPattern: try StoreKeys.decodeNumber64(key)))
-        byPool[pool] = CompressionUsage(plainBytes: try reader.readU64(), storedBytes: try reader.readU64())
+        byPool[pool] = Sizes(plainBytes: Int(try reader.readI64()), storedBytes: Int(try reader.readI64()))
         try reader.expectEnd()
+    }
+}
+
+extension Piece {
+    /// The blocks that a compressed piece or a loose block holds; 0 for an extent.
+    fileprivate var plainBlocks: Int { if case .extent = self { 0 } else { capacity.nonzeroBitCount } }
+}
+
+extension UnitRecord {
+    /// The blocks that the record's compressed pieces and loose blocks would take plain, minus those that they hold.
+    /// Holes raise this number, and overwritten blocks lower it.
+    ///
+    /// Plain, each compressed piece would be a unit, and loose blocks would be inside it. An object's first unit counts
+    /// only up to its last block, because the object may be small.
+    package func plainCorrection(at index: Int) -> Int {
+        let held = layers.reduce(0) { $0 + $1.piece.plainBlocks }
+        guard held > 0 else { return 0 }
+        let units = max(1, layers.count { $0.piece.compressed != nil })
+        return units * (StoreLimits.blocksPerUnit - (index == 0 ? present.leadingZeroBitCount : 0)) - held
     }
 }

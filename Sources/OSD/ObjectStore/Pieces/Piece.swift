@@ -21,7 +21,7 @@ package enum Piece: Hashable {
     var isWholeUnit: Bool { if case .extent(let extent) = self { !extent.isPart } else { false } }
 
     /// All extents of a piece have as many references as this one.
-    var firstExtent: UnitExtent {
+    package var firstExtent: UnitExtent {
         switch self {
         case .extent(let extent), .loose(let extent, _): extent
         case .compressed(let piece): piece.parts[0]

@@ -96,7 +96,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Work of unknown size counts as one block, so a pool has no pending bytes only at rest.
     func usage(commitPoint: UInt64) -> [PoolID: CompressionUsage] {
-        var all = allocator.compressedTotals.filter { $0.value.storedBytes > 0 }
+        var all = allocator.compressionUsage
         for (pool, policy) in policies ?? [:] {
             all[pool, default: CompressionUsage()].isListing = queue.isListing(pool, for: policy)
         }

@@ -101,42 +101,54 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
 
     // MARK: - Pieces
 
-    /// The sizes of each pool's compressed pieces.
-    var compressedTotals: [PoolID: CompressionUsage] { totals.byPool }
+    /// Allocates up to so many units, and grows the store if necessary.
+    typealias UnitSource = (Int) throws(StoreError) -> (first: UInt32, count: Int)
 
-    /// Takes the parts for a compressed piece. They fill gaps first. `newUnit` is called at most once.
-    func allocatePiece(_ layout: FrameLayout, in pool: PoolID, newUnit: () throws(StoreError) -> UInt32)
+    /// The sizes of each pool's compressed pieces and loose blocks, with their share of the gaps in divided units.
+    var compressionUsage: [PoolID: CompressionUsage] { totals.usage(gapRatio: space.units.gapRatio) }
+    var compressedTotals: [PoolID: CompressedTotals.Sizes] { totals.byPool }
+
+    /// Writes the totals after a transaction that has changed these objects.
+    func putChangedTotals(of objects: [CachedObject], _ writer: inout KeyBatchWriter) {
+        for object in objects { totals.addCorrection(object.takeCorrectionChange(), of: object.id) }
+        totals.putChanges(&writer)
+    }
+
+    /// Takes the parts for a compressed piece. They fill gaps first. `newUnits` is called at most once.
+    func allocatePiece(_ layout: FrameLayout, for object: ObjectID, newUnits: UnitSource)
         throws(StoreError) -> CompressedPiece
     {
         var parts: [UnitExtent] = [], missing = layout.storedBlocks
         while missing > 0 {
             let isLast = parts.count == StoreLimits.maxPartsPerPiece - 1
-            let part = try allocateLargestPart((isLast ? missing : 1)...missing, newUnit)
+            let part = try allocateLargestPart((isLast ? missing : 1)...missing, newUnits)
             recordAllocation(part)
             parts.append(part)
             missing -= Int(part.count)
         }
-        let piece = CompressedPiece(pool: pool, layout: layout, parts: parts)
-        totals.add(piece)
+        let piece = CompressedPiece(pool: object.owningPool, layout: layout, parts: parts)
+        totals.add(.compressed(piece), of: object)
         return piece
     }
 
     /// Takes a place for this block of a unit.
-    func allocateLooseBlock(_ block: Int, newUnit: () throws(StoreError) -> UInt32) throws(StoreError) -> Piece {
-        let part = try allocateLargestPart(1...1, newUnit)
+    func allocateLooseBlock(_ block: Int, for object: ObjectID, newUnits: UnitSource) throws(StoreError) -> Piece {
+        let part = try allocateLargestPart(1...1, newUnits)
         space.markLoose(part)
         recordAllocation(part)
-        return .loose(part, block: UInt8(block))
+        let piece = Piece.loose(part, block: UInt8(block))
+        totals.add(piece, of: object)
+        return piece
     }
 
-    private func allocateLargestPart(_ counts: ClosedRange<Int>, _ newUnit: () throws(StoreError) -> UInt32)
+    private func allocateLargestPart(_ counts: ClosedRange<Int>, _ newUnits: UnitSource)
         throws(StoreError) -> UnitExtent
     {
         precondition(hasFormat7, "a piece in format \(conversion.version)")
         for count in counts.reversed() {
             if let part = space.allocatePart(count, inSparseUnits: fillsSparseUnits) { return part }
         }
-        return subdivide(try newUnit(), for: counts.upperBound)
+        return subdivide(try newUnits(1).first, for: counts.upperBound)
     }
 
     /// The piece of a packed unit in which the block can be written in place, if there is one.
@@ -183,15 +195,15 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// Drops a reference to a piece.
-    func release(_ piece: Piece, _ batch: Batch) throws(StoreError) {
+    func release(_ piece: Piece, of object: CachedObject, _ batch: Batch) throws(StoreError) {
         try piece.forEachExtent { extent throws(StoreError) in try release(extent, batch) }
-        if let compressed = piece.compressed, referenceCount(of: piece) == 0 { totals.remove(compressed) }
+        if referenceCount(of: piece) == 0 { totals.add(piece, of: object.id, times: -1) }
     }
 
     /// Drops the references that a unit record holds.
-    func release(_ unit: UnitRecord, _ batch: Batch) throws(StoreError) {
+    func release(_ unit: UnitRecord, of object: CachedObject, _ batch: Batch) throws(StoreError) {
         if !unit.isPacked { try release(unit.extent, batch) }
-        for layer in unit.layers { try release(layer.piece, batch) }
+        for layer in unit.layers { try release(layer.piece, of: object, batch) }
     }
 
     /// The extent must still have a reference.
@@ -214,7 +226,6 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
             if writer.count < end { put(key, &writer) } else { backlog.postpone(key, &writer) }
         }
         changedKeys.removeAll(keepingCapacity: true)
-        totals.putChanges(&writer)
         guard !changedSharedExtents.isEmpty else { return }
         for extent in Set(changedSharedExtents).sorted(by: { ($0.unit, $0.first) < ($1.unit, $1.first) }) {
             let count = space.units.referenceCount(extent)

@@ -37,9 +37,8 @@ extension ObjectStore {
         try logKeyChanges { (batch, writer: inout KeyBatchWriter) throws(StoreError) in
             for index in indices {
                 guard let copy = version.unit(index), let original = older.unit(index) else { continue }
-                version.setUnit(
-                    index, try share(original, of: older.number, index, with: version.number, index))
-                try allocator.release(copy, batch)
+                version.setUnit(index, try share(original, of: older.number, index, with: version.number, index))
+                try allocator.release(copy, of: version, batch)
             }
             workingSet.recordChange(of: version)
             putChangedRecords(&writer)

@@ -133,6 +133,7 @@ extension ObjectStore {
     /// Adds the keys of all records and units that the transaction has changed, and begins its last direct write.
     func putChangedRecords(_ writer: inout KeyBatchWriter, isRewrite: Bool = false) {
         if rewriter.isActive, !isRewrite { rewriter.recordChanges(&writer) }
+        if !allocator.compressedTotals.isEmpty { allocator.putChangedTotals(of: workingSet.changedObjects, &writer) }
         workingSet.putChangedRecords(&writer)
         allocator.putChangedReferences(&writer)
         if !directWrite.isEmpty, let batch = journal.currentBatch { beginDirectWrite(batch) }
@@ -147,7 +148,7 @@ extension ObjectStore {
         var indices = object.changedUnits.filter { object.unit($0) == nil }
         for index in 0..<object.unitCount {
             guard let unit = object.unit(index) else { continue }
-            try allocator.release(unit, batch)
+            try allocator.release(unit, of: object, batch)
             indices.append(index)
         }
         // Coalesce even if this version shares nothing: recovery may have put it between two versions that do.
@@ -280,7 +281,7 @@ extension ObjectStore {
                     }
                     // A smaller write may have to be merged with this unit before it is on disk.
                     recent.add(unit: number, in: buffer, at: n * StoreLimits.blocksPerUnit, blocks: .max, batch)
-                    if let before = object.unit(index) { try allocator.release(before, batch) }
+                    if let before = object.unit(index) { try allocator.release(before, of: object, batch) }
                     object.setUnit(index, unit)
                 }
             }
@@ -337,7 +338,7 @@ extension ObjectStore {
         // A block whose old content failed its checksum stays unreadable, because the rest of it is unknown.
         let checksum = isIntact ? plain ^ seed : ~(plain ^ seed)
         if unit.isPacked {
-            try makeWritable(block, of: &unit)
+            try makeWritable(block, of: &unit, in: object)
             unit.checksums[block] = checksum
         } else {
             unit.markWritten(block, checksum: checksum)

@@ -8,7 +8,7 @@ extension ObjectStore {
 
     /// Moves blocks of these versions into a new compressed piece with the same content.
     func relocate(_ index: Int, of users: [PieceUser], to data: CompressedBlocks, _ batch: Batch) throws(StoreError) {
-        let piece = try writePiece(data, in: users[0].object.id.pool, batch)
+        let piece = try writePiece(data, for: users[0].object.id, batch)
         try relocate(index, of: users, to: piece, checksums: data.checksums, batch)
     }
 
@@ -19,9 +19,9 @@ extension ObjectStore {
     ) throws(StoreError) {
         var rest = plain[...], left = blocks
         while left != 0 {
-            let piece =
-                try blocks == .max
-                ? .extent(UnitExtent(unit: allocateUnits(1).first)) : allocateLooseBlock(left.trailingZeroBitCount)
+            let whole: Piece? = try blocks == .max ? .extent(UnitExtent(unit: allocateUnits(1).first)) : nil
+            let block = left.trailingZeroBitCount
+            let piece = if let whole { whole } else { try allocateLooseBlock(block, for: users[0].object) }
             let checksums = fill(piece.firstExtent, from: &rest, batch)
             try relocate(index, of: users, to: piece, checksums: checksums, batch)
             left &= ~piece.capacity
@@ -31,7 +31,7 @@ extension ObjectStore {
     /// Writes new content for the blocks in `data`. The unit's other blocks stay.
     func write(_ data: CompressedBlocks, to object: CachedObject, _ index: Int, _ batch: Batch) throws(StoreError) {
         var unit = object.unit(index) ?? UnitRecord(extent: .absent)
-        unit.place(data.layout.blocks, in: try writePiece(data, in: object.id.pool, batch))
+        unit.place(data.layout.blocks, in: try writePiece(data, for: object.id, batch))
         for (block, checksum) in zip(BlockMask.indices(data.layout.blocks), data.checksums) {
             unit.checksums[block] = checksum ^ object.seed(of: block, inUnit: index)
         }
@@ -39,8 +39,9 @@ extension ObjectStore {
     }
 
     /// Gives a block of a packed unit a place that no other record uses.
-    func makeWritable(_ block: Int, of unit: inout UnitRecord) throws(StoreError) {
-        let piece = if let own = allocator.ownPiece(for: block, of: unit) { own } else { try allocateLooseBlock(block) }
+    func makeWritable(_ block: Int, of unit: inout UnitRecord, in object: CachedObject) throws(StoreError) {
+        let own = allocator.ownPiece(for: block, of: unit)
+        let piece = if let own { own } else { try allocateLooseBlock(block, for: object) }
         unit.place(1 << UInt16(block), in: piece)
     }
 
@@ -61,18 +62,16 @@ extension ObjectStore {
             try store(&unit, in: object, index, batch)
             workingSet.recordChange(of: object)
         }
-        try allocator.release(piece, batch)
+        try allocator.release(piece, of: users[0].object, batch)
     }
 
-    private func allocateLooseBlock(_ block: Int) throws(StoreError) -> Piece {
+    private func allocateLooseBlock(_ block: Int, for object: CachedObject) throws(StoreError) -> Piece {
         ownCounters.looseBlocks += 1
-        return try allocator.allocateLooseBlock(block) { () throws(StoreError) in try allocateUnits(1).first }
+        return try allocator.allocateLooseBlock(block, for: object.id, newUnits: allocateUnits)
     }
 
-    private func writePiece(_ data: CompressedBlocks, in pool: PoolID, _ batch: Batch) throws(StoreError) -> Piece {
-        let piece = try allocator.allocatePiece(data.layout, in: pool.poolOfShards ?? pool) { () throws(StoreError) in
-            try allocateUnits(1).first
-        }
+    private func writePiece(_ data: CompressedBlocks, for id: ObjectID, _ batch: Batch) throws(StoreError) -> Piece {
+        let piece = try allocator.allocatePiece(data.layout, for: id, newUnits: allocateUnits)
         data.bytes.withUnsafeBytes { bytes in
             var rest = bytes[...]
             for part in piece.parts { _ = fill(part, from: &rest, batch) }
