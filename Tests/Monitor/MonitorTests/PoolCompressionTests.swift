@@ -91,6 +91,13 @@ import Wire
         #expect(try stats(world).bytesUsed == all.bytesUsed)
     }
 
+    @Test func busyDataMayUseMoreThanItsPlainSize() throws {
+        let (world, osds) = try compressing()
+        try report(world, osds, mebibytes: 64) { $0?.storedBytes = 5 << 30 }
+        let all = try stats(world)
+        #expect(all.bytesUsed == 15 << 30 && all.compression.savedBytes == 0)
+    }
+
     @Test func dataThatNoOSDHasListedIsPending() throws {
         let (world, osds) = try compressing()
         try report(world, osds, mebibytes: 64) { $0 = nil }

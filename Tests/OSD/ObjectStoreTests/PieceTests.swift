@@ -38,7 +38,7 @@ import Wire
         var harness = try compressed([head], units: 16, algorithm)
         let stored = try harness.store.allocatedBytes(of: [head])
         #expect(stored < 11 * unit && Int(harness.store.usage.used) < stored + unit)
-        #expect(harness.store.compressionUsage[PoolID(1)]?.storedBytes == UInt64(stored))
+        #expect(harness.store.compressionUsage[PoolID(1)]?.storedBytes == harness.store.usage.used)
         #expect(try harness.findings() == [])
     }
 
@@ -91,7 +91,7 @@ import Wire
         harness.compress(CompressionPolicy())
         try harness.settleRewriting()
         #expect(try harness.store.delta(of: head, fromClosestOf: [clone])?.differences == [2 * 4096..<8 * 4096])
-        #expect(harness.store.compressionUsage[PoolID(1)]?.plainBytes == UInt64(4 * unit + 6 * 4096))
+        #expect(harness.store.compressionUsage[PoolID(1)]?.plainBytes == UInt64(5 * unit))
         try harness.compareRunning()
         #expect(try harness.findings() == [])
     }

@@ -181,15 +181,48 @@ extension Harness {
             try harness.write(0, at: number * 7 % 32 * 4096, 4096)
         }
         try harness.settleRewriting()
-        #expect(harness.saved.plainBytes == 2 * unit)
+        // Only clones use the two compressed pieces, and the 8 blocks that were written twice.
+        #expect(harness.saved.plainBytes == 4 * unit + 8 * 4096)
         let stored = try harness.store.allocatedBytes(of: clones + [object(0)])
-        #expect(stored == Int(harness.saved.storedBytes) + 40 * 4096)
+        let compressed = try harness.store.allocatedBytes(of: [clones[0]])
+        #expect(compressed < 2 * unit && stored == compressed + 40 * 4096)
         try harness.verify()
         for clone in clones.shuffled(using: &harness.chooser) { try harness.commit(.remove(clone)) }
         try harness.settleRewriting()
         #expect(harness.saved.plainBytes == 2 * unit)
-        #expect(try harness.store.allocatedBytes(of: [object(0)]) == harness.saved.storedBytes)
+        #expect(try harness.store.allocatedBytes(of: [object(0)]) < 22 * 4096)
+        #expect(harness.store.usage.used == harness.saved.storedBytes)
         try harness.verify()
+    }
+
+    @Test(arguments: [1, 8, 16], [false, true])
+    func savingsAreTheDifferenceToAPlainStore(blocks: Int, isCompressible: Bool) throws {
+        var harness = try store(delay: 100)
+        func expectPlain(units: Int) throws {
+            try harness.crash()
+            #expect(harness.store.usage.used - harness.saved.storedBytes + harness.saved.plainBytes == units * unit)
+            try harness.verify()
+        }
+        harness.workload.isCompressible = isCompressible
+        for index in 1...8 { try harness.write(0, at: index * unit, blocks * 4096) }
+        try harness.settleRewriting()
+        #expect((harness.saved.savedBytes > 0) == (isCompressible || blocks < 16))
+        try expectPlain(units: 8)
+        for index in 1...8 { try harness.write(0, at: index * unit, 3 * 4096) }
+        try expectPlain(units: 8)
+        try harness.commit(.clone(object(0), to: object(0).at(SnapID(1))))
+        try expectPlain(units: 8)
+        try harness.commit(.remove(object(0).at(SnapID(1))), .truncate(object(0), size: UInt64(4 * unit + 4096)))
+        try expectPlain(units: 4)
+        try harness.commit(.remove(object(0)))
+        try expectPlain(units: 0)
+    }
+
+    @Test func smallObjectsCountOnlyTheirBlocks() throws {
+        var harness = try store()
+        try harness.write(0, 8 * 4096)
+        try harness.settleRewriting()
+        #expect(harness.saved.plainBytes == 8 * 4096)
     }
 
     @Test func sparseUnitsAreEmptied() throws {
@@ -199,7 +232,7 @@ extension Harness {
         for number in 0..<96 { try harness.commit(.remove(object(2 * number))) }
         try harness.settleRewriting()
         #expect(harness.store.counters.emptiedUnits > 0)
-        #expect(harness.store.usage.used < harness.saved.storedBytes * 5 / 4)
+        #expect(try harness.store.usage.used < harness.store.allocatedBytes(of: (0..<192).map(object)) * 5 / 4)
         try harness.verify()
     }
 
@@ -263,7 +296,8 @@ extension Harness {
         try harness.write(0, at: unit / 2, unit / 2 + unit)
         try harness.settleRewriting()
         #expect(harness.saved.plainBytes == unit)
-        #expect(try harness.store.allocatedBytes(of: [object(0)]) == Int(harness.saved.storedBytes) + unit)
+        #expect(harness.store.usage.used == Int(harness.saved.storedBytes) + unit)
+        #expect(try harness.store.allocatedBytes(of: [object(0)]) < 27 * 4096)
         try harness.commit(.remove(object(0)))
         try harness.settleRewriting()
         #expect(harness.store.compressionUsage.isEmpty)

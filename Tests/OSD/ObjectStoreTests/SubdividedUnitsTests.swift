@@ -47,6 +47,33 @@ import Testing
         }
     }
 
+    @Test func memoryIsBoundedAndReturns() {
+        var divided = SubdividedUnits()
+        let units: Range<UInt32> = 0..<1024
+        for unit in units { divided.subdivide(unit) }
+        let parts = (0..<15).flatMap { first in units.map { UnitExtent(unit: $0, first: first, count: 1) } }
+        for part in parts where divided.claim(part) { divided.share(part) }
+        #expect((32..<56).contains(divided.memoryBytes / units.count))
+        for part in parts {
+            divided.dropReference(to: part)
+            _ = divided.release(part)
+        }
+        #expect(divided.memoryBytes < 8 * units.count)
+    }
+
+    @Test func referencesAreCountedBeyondOneByte() {
+        var divided = SubdividedUnits()
+        divided.subdivide(70)
+        let parts = [0, 15].map { UnitExtent(unit: 70, first: $0, count: 1) }
+        for part in parts where divided.claim(part) { divided.share(part, times: 250) }
+        for _ in 0..<10 { for part in parts { divided.share(part) } }
+        for count in (0...260 as ClosedRange<UInt32>).reversed() {
+            divided.dropReference(to: parts[0])
+            #expect(parts.map(divided.references) == [count, 261])
+        }
+        #expect(divided.shared == 1)
+    }
+
     @Test func onlyExactPartsCountAsUsed() throws {
         var divided = SubdividedUnits()
         divided.subdivide(1)
