@@ -188,6 +188,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         guard stopReason == nil else { return }
         do throws(StoreError) {
             let batch = try body()
+            throttle.recordSubmission()
             putChangedRecords(&keyWriter)
             metadata.append(keyWriter.take(), to: batch)
             if keyWriter.bytesTaken > StoreLimits.keyBufferBytes - StoreLimits.blockSize {

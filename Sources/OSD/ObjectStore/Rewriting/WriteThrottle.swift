@@ -16,6 +16,8 @@ final class WriteThrottle<Device: BlockDevice, Keys: KeyValueStore> {
     private var waiting: [(token: UInt64, bytes: UInt64?)] = []
     /// The number of examined units at which the rewriter has caught up with the writes.
     private var target = 0
+    /// What the last admitted write adds to the target once it is submitted. A write may ask several times.
+    private var charge = 0
     private(set) var delayedWrites: UInt64 = 0
     /// The least `liveBytes` since the rewriter had no work, and whether the OSD has been full all that time.
     private var atRest: (bytes: UInt64, isFull: Bool)?
@@ -97,16 +99,22 @@ final class WriteThrottle<Device: BlockDevice, Keys: KeyValueStore> {
             written = Transaction(operations).spaceNeeded.bytes
         }
         guard bytes != 0 else { return false }
+        if !rewriter.isWorking { target = 0 }
         guard mustWait(for: bytes, committedLSN: committedLSN) else {
             let units = written * RewriteLimits.examinedPerWrittenUnit / StoreLimits.unitSize
-            target = max(rewriter.isWorking ? target : 0, rewriter.examinedUnits)
-            if bytes == nil || isSpaceShort { target += max(units, RewriteLimits.minExaminedPerWrite) }
+            if bytes == nil || isSpaceShort { charge = max(units, RewriteLimits.minExaminedPerWrite) }
             return false
         }
         waiting.append((token, bytes))
         delayedWrites += 1
         if bytes != nil { delaySeconds |= 1 }
         return true
+    }
+
+    @inline(__always)
+    func recordSubmission() {
+        guard charge > 0 else { return }
+        (target, charge) = (max(target, rewriter.examinedUnits) + charge, 0)
     }
 
     /// Ends all waits if the oldest is over. The writes ask again, and may have to wait again. The order rotates,

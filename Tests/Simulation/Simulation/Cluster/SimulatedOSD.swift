@@ -168,7 +168,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         // Clients are cut off for up to 15 s. A request that has been forgotten by then would be executed a second time
         // when it is resent.
         (tuning.logCut, tuning.logKept, tuning.requestsKept, tuning.scan) = (120, 60, 2000, 1)
-        // Recovery compresses only whole units.
+        // With compression, a part holds a whole unit, as in production.
         tuning.part = cluster.options.compresses ? 64 << 10 : 16384
         // Objects have several stripes, and are folded all the time.
         (tuning.erasure.chunkSize, tuning.erasure.plainSize) = (cluster.seed / 16 % 2 == 0 ? 8192 : 16384, 8192)

@@ -127,7 +127,8 @@ public final class ShardHolder<Host: ShardHolderHost> {
         let inherited = put.source.map { Self.chunkOperations(of: put, to: $0.stored) } ?? []
         guard loadIfNeeded(.operations(operations + inherited)) else { return false }
         let isRecovery = put.purpose == .rebuild || put.purpose == .move
-        if isRecovery, !loadIfNeeded(.recovery(operations)) { return false }
+        // Overwrites in a full PG are compressed beforehand, too.
+        if isRecovery || put.purpose == .overwrite, !loadIfNeeded(.recovery(operations)) { return false }
         let exists = host.size(of: target) != nil
         // Shards are immutable. If the shard already exists, this request is a duplicate.
         if exists, !isRecovery {
