@@ -6,22 +6,25 @@ import Glibc
 /// The owner queues jobs, and hands them over with `submit`. They begin in the order of submission, run in parallel and
 /// end in any order. An eventfd announces their outcomes.
 ///
+/// The path of a job is inlinable, because unspecialised code would look up type metadata each time.
+///
 /// Sendable: the mutex protects what the threads share; only the owner uses the rest.
+@usableFromInline
 package final class WorkerThreads<Job, Outcome>: @unchecked Sendable {
-    private let limit: Int
-    private let eventDescriptor: Int32?
-    private let work: @Sendable (Job) -> Outcome
-    private var queued: [Job] = []
-    private var running: [pthread_t] = []
-    private var reaped: [Outcome] = []
+    @usableFromInline let limit: Int
+    @usableFromInline let eventDescriptor: Int32?
+    @usableFromInline let work: @Sendable (Job) -> Outcome
+    @usableFromInline var queued: [Job] = []
+    @usableFromInline var running: [pthread_t] = []
+    @usableFromInline var reaped: [Outcome] = []
 
     // Shared state, which the mutex protects.
-    private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
-    private let hasWork = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
-    private let hasEnded = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
-    private var waiting = Deque<Job>()
-    private var ended: [Outcome] = []
-    private var isEnding = false
+    @usableFromInline let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
+    @usableFromInline let hasWork = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
+    @usableFromInline let hasEnded = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
+    @usableFromInline var waiting = Deque<Job>()
+    @usableFromInline var ended: [Outcome] = []
+    @usableFromInline var isEnding = false
 
     /// Starts up to `limit` threads. The caller keeps ownership of the descriptor, and must call `end` before closing
     /// it.
@@ -42,7 +45,8 @@ package final class WorkerThreads<Job, Outcome>: @unchecked Sendable {
         hasEnded.deallocate()
     }
 
-    private func withLock<Result>(_ body: () -> Result) -> Result {
+    @inlinable
+    func withLock<Result>(_ body: () -> Result) -> Result {
         pthread_mutex_lock(mutex)
         defer { pthread_mutex_unlock(mutex) }
         return body()
@@ -50,9 +54,11 @@ package final class WorkerThreads<Job, Outcome>: @unchecked Sendable {
 
     // MARK: - The owner
 
+    @inlinable
     package func queue(_ job: Job) { queued.append(job) }
 
     /// Hands the queued jobs to the threads. Threads are created when there is work for them.
+    @inlinable
     package func submit() {
         guard !queued.isEmpty else { return }
         let count = withLock {
@@ -69,6 +75,7 @@ package final class WorkerThreads<Job, Outcome>: @unchecked Sendable {
     }
 
     /// Gives `body` the outcomes since the last call.
+    @inlinable
     package func reap(_ body: (Outcome) -> Void) {
         withLock { swap(&ended, &reaped) }
         for outcome in reaped { body(outcome) }
@@ -93,12 +100,14 @@ package final class WorkerThreads<Job, Outcome>: @unchecked Sendable {
 
     // MARK: - The threads
 
-    private func run() {
+    @inlinable
+    func run() {
         while let job = waitForNextJob() { perform(job) }
     }
 
     /// Each thread wakes the next one, so that the event loop wakes only the first.
-    private func waitForNextJob() -> Job? {
+    @inlinable
+    func waitForNextJob() -> Job? {
         withLock {
             while waiting.isEmpty && !isEnding { pthread_cond_wait(hasWork, mutex) }
             if waiting.count > 1 { pthread_cond_signal(hasWork) }
@@ -106,7 +115,8 @@ package final class WorkerThreads<Job, Outcome>: @unchecked Sendable {
         }
     }
 
-    private func perform(_ job: Job) {
+    @inlinable
+    func perform(_ job: Job) {
         let outcome = work(job)
         let isFirst = withLock {
             ended.append(outcome)
@@ -120,13 +130,16 @@ package final class WorkerThreads<Job, Outcome>: @unchecked Sendable {
 }
 
 /// The code of a thread. A generic type cannot pass a function to C.
-private final class Routine {
+@usableFromInline
+final class Routine {
     private static let stackSize = 512 << 10
     private let body: () -> Void
 
+    @usableFromInline
     init(_ body: @escaping () -> Void) { self.body = body }
 
     /// Nil when the system cannot create another thread.
+    @usableFromInline
     func start() -> pthread_t? {
         var attributes = pthread_attr_t()
         pthread_attr_init(&attributes)
