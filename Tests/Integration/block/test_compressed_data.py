@@ -79,6 +79,27 @@ def test_compressed_data_survives_overwrites_snapshots_and_a_crash(start_pool):
     check_stores(cluster)
 
 
+@pytest.mark.parametrize("length", [BLOCK, UNIT // 2, UNIT])
+def test_reports_agree_with_the_space_of_thin_and_busy_data(start_pool, length):
+    cluster, images = start_pool("replicated")
+    disk, offsets = empty_disk(images, SIZE), range(UNIT - length, SIZE, UNIT)
+
+    def agreed_space():
+        report = cluster.nacre.json("df", "detail")
+        pool = next(each["stats"] for each in report["pools"] if each["name"] == "pool")
+        raw, saved = report["stats"]["total_used_bytes"], pool["compress_under_bytes"] - pool["compress_bytes_used"]
+        return raw if max(abs(pool["bytes_used"] - raw), abs(raw + saved - 3 * SIZE)) < MIB / 2 else 0
+
+    write(disk, offsets, length)
+    enable_compression(cluster.nacre, "pool")
+    wait_until_compressed(cluster.nacre, "pool", 3 * SIZE)
+    cold = wait_until("USED and SAVED match the OSDs", agreed_space)
+    cluster.nacre("config", "set", "osd", "osd_compression_delay", 86400)
+    write(disk, range(0, SIZE, UNIT), 4 * BLOCK)
+    wait_until("they include the new blocks", lambda: agreed_space() > cold + SIZE / 2)
+    check_stores(cluster)
+
+
 @pytest.mark.parametrize("algorithm", ["lz4", "zstd"])
 def test_snapshots_share_compressed_data_and_space_comes_back(start_pool, algorithm):
     cluster, images = start_pool("replicated")
