@@ -119,6 +119,20 @@ def test_disk_that_is_80_percent_full_is_replaced_by_one_of_its_size(start_pool,
     check_stores(cluster)
 
 
+def test_recovery_stores_thin_data_compressed(start_pool):
+    cluster, images = start_pool("replicated")
+    enable_compression(cluster.nacre, "pool")
+    disk = empty_disk(images, SIZE)
+    write(disk, range(0, SIZE, UNIT // 2), UNIT // 4)
+    cluster.nacre("config", "set", "osd", "osd_compression_delay", 86400)
+    destroy(cluster, 1)
+    cluster.start_osd(1)
+    wait_until("the new disk has the data", lambda: used(cluster, 1) >= RATIO * SIZE / 2)
+    wait_until_clean(cluster)
+    assert used(cluster, 1) < 0.4 * SIZE
+    check_stores(cluster)
+
+
 @BOTH_KINDS
 def test_full_osds_compress_and_take_writes_again(start_pool, kind):
     cluster, images = start_pool(kind, capacity=f"{CAPACITY}B")
@@ -133,15 +147,16 @@ def test_full_osds_compress_and_take_writes_again(start_pool, kind):
     check_stores(cluster)
 
 
-def test_overwrites_on_full_osds_fail_only_if_the_data_no_longer_fits(start_pool):
-    cluster, images = start_pool("replicated", capacity=f"{CAPACITY}B")
+@BOTH_KINDS
+def test_overwrites_on_full_osds_fail_only_if_the_data_no_longer_fits(start_pool, kind):
+    cluster, images = start_pool(kind, capacity=f"{CAPACITY}B")
     enable_compression(cluster.nacre, "pool")
-    disk = empty_disk(images, 2 * CAPACITY)
+    disk = empty_disk(images, 4 * CAPACITY)
     end = fill(disk)
-    assert end > 1.5 * CAPACITY
+    assert SHARE[kind] * end > 1.5 * CAPACITY
     wait_until("health warns", lambda: "OSD_OVERCOMMITTED" in cluster.health_checks())
     # Without rewriting, each of these needs more than the space that is left.
-    write(disk, range(0, end, UNIT), 2 * BLOCK)
+    write(disk, range(0, int(SHARE[kind] * end), UNIT), 2 * BLOCK)
     write(disk, range(0, end // 4, MIB), MIB)
     with pytest.raises(nbd.Error, match="No space left"):
         disk.write_all((offset, disk.random.randbytes(UNIT)) for offset in range(0, end, UNIT))

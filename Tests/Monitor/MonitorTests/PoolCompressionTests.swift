@@ -127,6 +127,14 @@ import Wire
         #expect(try world.details(of: "OSD_OVERCOMMITTED") == nil)
     }
 
+    @Test func healthNamesTheOSDsOnWhichWritesWait() throws {
+        let (world, osds) = try compressing()
+        try report(world, osds, mebibytes: 600)
+        #expect(try world.details(of: "OSD_WRITES_THROTTLED") == nil)
+        try report(world, [osds[1]], mebibytes: 600) { $0?.delaysWrites = true }
+        #expect(try world.details(of: "OSD_WRITES_THROTTLED")?.first == "osd.1 is 93 % full")
+    }
+
     @Test(arguments: [0, UInt64.max]) func impossibleNumbersAreHarmless(stored: UInt64) throws {
         let (world, osds) = try compressing()
         try report(world, osds, mebibytes: 560) {

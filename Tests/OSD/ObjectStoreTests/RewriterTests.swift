@@ -47,6 +47,12 @@ extension Harness {
         throw Failure("a write waits forever")
     }
 
+    fileprivate mutating func prepareRecovery(_ operations: [Transaction.Operation]) throws {
+        #expect(!store.load(.recovery(operations), token: 7))
+        try settle()
+        #expect(store.load(.recovery(operations), token: 7))
+    }
+
     /// Slows the rewriter to its lowest pace.
     fileprivate mutating func keepBusy() throws {
         for _ in 0..<20 { _ = try read(object(1), offset: 4 << 20, length: 4 << 20) }
@@ -275,17 +281,71 @@ extension Harness {
         #expect(harness.store.counters.rewrittenUnits == 48)
     }
 
-    @Test func recoveryWritesWholeUnitsCompressed() throws {
+    @Test func recoveryWritesUnitsCompressed() throws {
         var harness = try store(delay: 100)
         let write = Transaction.Operation.write(object(0), offset: 4096, data: harness.workload.bytes(5 * unit))
-        #expect(!harness.store.load(.recovery([write]), token: 7))
-        try harness.settle()
-        #expect(harness.store.load(.recovery([write]), token: 7))
+        try harness.prepareRecovery([write])
         try harness.write(0, at: unit, unit)
         #expect(harness.saved.plainBytes == 0)
         try harness.commit(write)
-        #expect(harness.saved.plainBytes == 4 * unit && harness.store.counters.precompressedUnits == 4)
+        #expect(harness.saved.plainBytes == 6 * unit && harness.store.counters.precompressedUnits == 5)
         try harness.verify()
+    }
+
+    @Test(arguments: [false, true]) func recoveryPacksUnitsWithHoles(isCompressible: Bool) throws {
+        var harness = try store(delay: 100)
+        harness.workload.isCompressible = isCompressible
+        let operations = (0..<16 as Range<UInt64>).flatMap { run -> [Transaction.Operation] in
+            let data = harness.workload.bytes(16384)
+            return [
+                .zero(object(0), offset: run << 15, length: 16384),
+                .write(object(0), offset: run << 15 + 16384, data: data),
+            ]
+        }
+        try harness.prepareRecovery(operations)
+        try harness.submit(Transaction([.truncate(object(0), size: 1 << 20)] + operations))
+        try harness.settle()
+        #expect(harness.store.counters.precompressedUnits == (isCompressible ? 8 : 0))
+        #expect(harness.store.usage.used <= 4 * unit && harness.store.counters.rewrittenUnits == 0)
+        try harness.crash()
+        try harness.verify()
+    }
+
+    @Test(arguments: 0..<4) func preparedUnitServesOnlyTheSameWritesToNewSpace(change: Int) throws {
+        var harness = try store(delay: 100)
+        let writes = [0, 32768].map {
+            Transaction.Operation.write(object(0), offset: $0, data: harness.workload.bytes(16384))
+        }
+        try harness.prepareRecovery(writes)
+        switch change {
+        case 0: try harness.commit(writes[0])
+        case 1: try harness.commit(writes[0], .zero(object(0), offset: 32768, length: 4096), writes[1])
+        case 2: try harness.commit(writes[0], .remove(object(0)), writes[1])
+        default:
+            try harness.write(0, unit)
+            try harness.commit(writes[0], writes[1])
+        }
+        #expect(harness.store.counters.precompressedUnits == 0)
+        try harness.verify()
+    }
+
+    @Test func busyBlocksOfANearlyFullStoreCauseNoRewrites() throws {
+        var harness = try store(capacity: 14 << 20)
+        var count = 0
+        while harness.store.fullness < .nearfull {
+            try harness.write(count, 8 * unit)
+            count += 1
+        }
+        harness.compress(CompressionPolicy(), delay: 100)
+        try harness.settleRewriting()
+        try harness.pass(seconds: 1)
+        try #require(harness.store.usage.available < harness.store.usage.total / 4)
+        let before = harness.store.counters.rewrittenUnits
+        for number in 0..<200 {
+            #expect(try harness.order(number % 20, at: 0, 4096))
+            try harness.commit()
+        }
+        #expect(harness.store.counters.rewrittenUnits == before && harness.store.counters.delayedWrites == 0)
     }
 
     @Test func poolWithoutPolicyIsTidiedAndThenForgotten() throws {
@@ -325,6 +385,9 @@ extension Harness {
         #expect(harness.store.counters.delayedWrites > 0)
         harness.workload.isCompressible = false
         #expect(try (0..<2000).contains { _ in try !overwrite() })
+        #expect(harness.saved.delaysWrites)
+        try harness.pass(seconds: 8)
+        #expect(!harness.saved.delaysWrites)
         for number in 0..<count / 4 { try harness.commit(.zero(object(number), offset: 100, length: 1 << 20)) }
         #expect(try harness.order(count - 1, at: 0, length))
         try harness.verify()

@@ -69,7 +69,8 @@ final class TestHost: PGHost, ShardHolderHost {
     func hasSpace(for transaction: Transaction) -> Bool {
         !transaction.operations.contains { if case .write(let object, _, _) = $0 { lacksSpace(object) } else { false } }
     }
-    func compresses(_ pool: PoolID) -> Bool { false }
+    var hasCompression = false
+    func compresses(_ pool: PoolID) -> Bool { hasCompression }
     func admits(_ transaction: Transaction) -> Bool { hasSpace(for: transaction) }
     func hasSpace(for change: Overwrite) -> Bool { hasSpace(for: change.transaction) }
     /// The bytes of data that pushes and rebuilds have brought.
