@@ -96,6 +96,11 @@ final class ErasureBackend<Host: PGHost> {
         parts.folds.mustWaitForFolds(request) || parts.writer.mustWaitForSpace(request)
     }
 
+    /// The write has found no space. True if it must begin again, and wait for folds.
+    func beginSpaceWait(_ request: OperationRequest) -> Bool {
+        !parts.writer.hasGivenUp(on: request.object) && parts.folds.beginSpaceWait(request)
+    }
+
     /// A request has begun to wait for the object.
     func requestQueued(for head: ObjectID) { parts.writer.storeBasesAhead(of: head) }
 

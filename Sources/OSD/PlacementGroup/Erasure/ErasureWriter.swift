@@ -3,11 +3,13 @@ import Protocol
 import Storage
 import Wire
 
-/// A prerequisite that must be read or stored before the draft of a write can be completed.
+/// A prerequisite for completing the draft of a write.
 enum DraftNeed: Error {
     case read(offset: UInt64, length: UInt64)
     /// The base of a direct write.
     case base(EncodingPlan, data: Bytes)
+    /// Space that folds may free. The write begins again.
+    case space
 }
 
 /// The outcome of storing the base for a direct write.
@@ -148,6 +150,8 @@ final class ErasureWriter<Host: PGHost> {
         request.isWrite
             && (refused.mustWait(request.object) || parts.folds.isFolding(request.object) && overwritesStripes)
     }
+
+    func hasGivenUp(on head: ObjectID) -> Bool { refused.mustFail(head) }
 
     func retryRefusedOverwrites() { refused.tick().forEach(pg.wake) }
 

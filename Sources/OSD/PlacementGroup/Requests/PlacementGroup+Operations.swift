@@ -50,6 +50,7 @@ extension PlacementGroup {
         switch need {
         case .read(let offset, let length): fetchStepData(offset: offset, length: length, for: execution)
         case .base(let plan, let data): erasure?.storeBaseAndResumeWrite(plan, data: data, for: execution)
+        case .space: restartRequest(execution.request, execution.client)
         }
     }
 
@@ -62,6 +63,7 @@ extension PlacementGroup {
             case .failed(Errno.awaitsSpace):
                 refuseUntilRetry(request, client, errno: Errno.awaitsSpace)
                 return nil
+            case .failed(Errno.noSpace) where erasure?.beginSpaceWait(request) == true: return .space
             case .failed(let errno):
                 if execution.skipIfOptional(errno) { continue }
                 // A resend must fail in the same way, whatever has changed by then. This includes requests that were

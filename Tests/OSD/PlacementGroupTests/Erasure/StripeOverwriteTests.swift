@@ -10,9 +10,11 @@ extension Script {
         for host in cluster.hosts { host.hasCompression = true }
         (host(3).isFull, host(3).hasReserve) = (true, hasReserve)
         beat()
-        let growth = beginStoring("z", at: 100)
+    }
+
+    fileprivate func expectNoSpace(_ write: UInt64) {
         tick(seconds: 7)
-        #expect(replies[growth]?.outcome == .done(errno: Errno.noSpace))
+        #expect(replies[write]?.outcome == .done(errno: Errno.noSpace))
     }
 }
 
@@ -24,9 +26,7 @@ extension Script {
         script.store("x", at: 2)
         script.store("y", at: 8)
         script.store("z", at: 9)
-        // Without the reserve, no fold empties the overlay.
-        script.runFull(hasReserve: false)
-        script.host(3).hasReserve = true
+        script.runFull()
         var expected = Bytes(blocks: "abxdefghyz").array
         expected.replaceSubrange(range, with: range.map { UInt8($0 % 251) })
         #expect(script.errno([.write(offset: UInt64(range.lowerBound), data: Bytes(Array(expected[range])))]) == 0)
@@ -43,7 +43,7 @@ extension Script {
         #expect(script.errno([.zero(offset: 2 * 4096, length: 4096)]) == 0)
         script.runFull()
         script.store("x")
-        #expect(script.errno([.write(offset: 2 * 4096, data: Bytes(blocks: "y"))]) == Errno.noSpace)
+        for block: UInt64 in [2, 4] { script.expectNoSpace(script.beginStoring("y", at: block)) }
         script.administer(.deepScrub)
         #expect(script.letters() == "xb.d" && script.inconsistent.isEmpty)
     }
@@ -83,9 +83,7 @@ extension Script {
         script.store("wxyz", context)
         script.runFull()
         script.store("a", context)
-        let shared = script.beginStoring("a", at: 4, context)
-        script.drain()
-        #expect(script.replies[shared]?.outcome == .done(errno: Errno.noSpace))
+        script.expectNoSpace(script.beginStoring("a", at: 4, context))
         #expect(script.letters() == "axyzefgh" && script.letters(at: SnapID(1)) == "abcdefgh")
     }
 }

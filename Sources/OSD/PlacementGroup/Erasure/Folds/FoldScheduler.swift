@@ -63,7 +63,11 @@ final class FoldScheduler<Host: PGHost> {
     /// True if a write must wait for the fold of its object, or for space that folds may free.
     func mustWaitForFolds(_ request: OperationRequest) -> Bool {
         guard request.isWrite else { return false }
-        if folds.blocksWrites(to: request.object) { return true }
+        return folds.blocksWrites(to: request.object) || spaceWait.isDelaying(request.object, isFull: pg.isFull)
+    }
+
+    /// True if a write that has found no space waits instead of failing.
+    func beginSpaceWait(_ request: OperationRequest) -> Bool {
         // Most of Ceph's clients wait for space anyway.
         guard request.dialect == nil, request.steps.contains(where: \.writesData), parts.client.hasEnoughShardHolders
         else {

@@ -6,11 +6,17 @@ struct SpaceWait {
     /// Writes fail once the PG has been full for this many milliseconds.
     private static let limit: UInt64 = 5000
 
-    /// When the PG became full.
+    /// When the first write found the PG full.
     private var since: UInt64?
     private var objects: Set<ObjectID> = []
 
-    /// True if a write to the object must wait.
+    /// True while the writes to the object wait for the next tick.
+    mutating func isDelaying(_ object: ObjectID, isFull: @autoclosure () -> Bool) -> Bool {
+        if since != nil, !isFull() { since = nil }
+        return since != nil && objects.contains(object)
+    }
+
+    /// True if a write that has found no space must wait.
     mutating func delayIfNeeded(_ object: ObjectID, isFull: Bool, now: @autoclosure () -> UInt64) -> Bool {
         since = isFull ? since ?? now() : nil
         guard let since, now() - since < Self.limit else { return false }
