@@ -65,6 +65,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
 
     var isCompressing: Bool { phase == .compressing }
     var hasWork: Bool { queue.backlog.count > 0 || queue.needsScan || hasGapsToClose }
+    var isAtRest: Bool { !hasWork && policies?.allSatisfy { !queue.isListing($0.key, for: $0.value) } == true }
     var isWorking: Bool { queue.backlog.count > 0 && canWork }
     var examinedUnits: Int { queue.backlog.examinedUnits }
     var mayFreeSpace: Bool {
@@ -96,7 +97,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Work of unknown size counts as one block, so a pool has no pending bytes only at rest.
     func usage(commitPoint: UInt64) -> [PoolID: CompressionUsage] {
-        var all = allocator.compressedTotals.filter { $0.value.storedBytes > 0 }
+        var all = allocator.compressionUsage
         for (pool, policy) in policies ?? [:] {
             all[pool, default: CompressionUsage()].isListing = queue.isListing(pool, for: policy)
         }

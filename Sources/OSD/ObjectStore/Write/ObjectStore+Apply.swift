@@ -133,6 +133,7 @@ extension ObjectStore {
     /// Adds the keys of all records and units that the transaction has changed, and begins its last direct write.
     func putChangedRecords(_ writer: inout KeyBatchWriter, isRewrite: Bool = false) {
         if rewriter.isActive, !isRewrite { rewriter.recordChanges(&writer) }
+        if !allocator.compressedTotals.isEmpty { allocator.putChangedTotals(of: workingSet.changedObjects, &writer) }
         workingSet.putChangedRecords(&writer)
         allocator.putChangedReferences(&writer)
         if !directWrite.isEmpty, let batch = journal.currentBatch { beginDirectWrite(batch) }
@@ -147,7 +148,7 @@ extension ObjectStore {
         var indices = object.changedUnits.filter { object.unit($0) == nil }
         for index in 0..<object.unitCount {
             guard let unit = object.unit(index) else { continue }
-            try allocator.release(unit, batch)
+            try allocator.release(unit, of: object, batch)
             indices.append(index)
         }
         // Coalesce even if this version shares nothing: recovery may have put it between two versions that do.
@@ -232,18 +233,16 @@ extension ObjectStore {
             if isOverwritingUnits, whole > 0 {
                 whole = allocator.hasOwnExtent(object, at / unitSize, for: StoreLimits.blocksPerUnit) ? 0 : 1
             }
-            if whole > 0, recoveryCompressor.hasUnits(of: object.id) {
-                let unit = data[done..<done + unitSize], index = at / unitSize
-                if try !writePrepared(unit, to: object, index, batch) { try writeUnits(object, index, unit, batch) }
-                done += unitSize
-            } else if whole > 0 {
-                try writeUnits(object, at / unitSize, data[done..<done + whole * unitSize], batch)
-                done += whole * unitSize
+            let isPrepared = recoveryCompressor.hasSelectedUnits, index = at / unitSize
+            let count = whole > 0 && !isPrepared ? whole * unitSize : min(unitSize - within, data.count - done)
+            defer { done += count }
+            let form = isPrepared ? recoveryCompressor.take(count, of: object, index, replacesUnit: whole > 0) : nil
+            if let form, rewriter.tracks(object.id), try write(form, to: object, index, batch) { continue }
+            if whole > 0 {
+                try writeUnits(object, index, data[done..<done + count], batch)
             } else {
-                let count = min(unitSize - within, data.count - done)
-                try writeBlocks(object, at / unitSize, within, data[done..<done + count], batch)
+                try writeBlocks(object, index, within, data[done..<done + count], batch)
                 ownCounters.overwrittenUnits += count == unitSize ? 1 : 0
-                done += count
             }
         }
         let end = offset + UInt64(data.count)
@@ -280,7 +279,7 @@ extension ObjectStore {
                     }
                     // A smaller write may have to be merged with this unit before it is on disk.
                     recent.add(unit: number, in: buffer, at: n * StoreLimits.blocksPerUnit, blocks: .max, batch)
-                    if let before = object.unit(index) { try allocator.release(before, batch) }
+                    if let before = object.unit(index) { try allocator.release(before, of: object, batch) }
                     object.setUnit(index, unit)
                 }
             }
@@ -337,7 +336,7 @@ extension ObjectStore {
         // A block whose old content failed its checksum stays unreadable, because the rest of it is unknown.
         let checksum = isIntact ? plain ^ seed : ~(plain ^ seed)
         if unit.isPacked {
-            try makeWritable(block, of: &unit)
+            try makeWritable(block, of: &unit, in: object)
             unit.checksums[block] = checksum
         } else {
             unit.markWritten(block, checksum: checksum)
