@@ -1,10 +1,3 @@
-import Glibc
-
-/// Temporary switches for measurements: the bytes of the file that NACRE_READ_TRIAL names.
-nonisolated(unsafe) let readTrial: UnsafeMutablePointer<UInt8> =
-    (getenv("NACRE_READ_TRIAL").map { mmap(nil, 8, PROT_READ, MAP_SHARED, open($0, O_RDONLY), 0)! } ?? calloc(8, 1)!)
-    .assumingMemoryBound(to: UInt8.self)
-
 /// The blocks that one read needs from compressed pieces. Their frames are fetched into a buffer of their own, and
 /// decoded into the read's buffer.
 final class CompressedRead {
@@ -20,42 +13,6 @@ final class CompressedRead {
 
     private var sources: [Source] = []
     private var stored: BlockBuffer?
-    private var places: [Int] = []
-    var isOnWorker = false
-    var workerResult: Int?
-
-    private func fetchSorted(
-        _ geometry: StoreGeometry, _ recent: RecentBlocks, _ buffers: BufferPool,
-        read: (UnsafeMutableRawBufferPointer, UInt64) -> Void
-    ) -> Bool {
-        var blocks: [(address: UInt64, slot: Int)] = []
-        for source in sources {
-            for number in BlockMask.indices(source.storedMask) {
-                let address = geometry.storedBlock(number, of: source.piece)
-                if recent.newestContent(address) != nil { return false }
-                blocks.append((address, blocks.count))
-            }
-        }
-        blocks.sort { $0.address < $1.address }
-        places = Array(repeating: 0, count: blocks.count)
-        var runs: [(address: UInt64, start: Int, end: Int)] = [], previous: UInt64 = 0, place = -1
-        for (address, slot) in blocks {
-            if !runs.isEmpty, address - previous <= readTrial[1] {
-                place += Int(address - previous)
-                runs[runs.count - 1].end = place + 1
-            } else {
-                place += 1
-                runs.append((address, place, place + 1))
-            }
-            (places[slot], previous) = (place, address)
-        }
-        let size = StoreLimits.blockSize, buffer = BlockBuffer(count: (place + 6) * size, from: buffers)
-        stored = buffer
-        for run in runs {
-            read(UnsafeMutableRawBufferPointer(rebasing: buffer.bytes[run.start * size..<run.end * size]), run.address)
-        }
-        return true
-    }
 
     /// Adds a block of a unit, which belongs at `index` of the read's buffer. Blocks must be added in order.
     func add(_ block: Int, of piece: CompressedPiece, at index: Int) {
@@ -78,7 +35,6 @@ final class CompressedRead {
             (sources[index].storedMask, sources[index].slot) = (mask, total)
             total += mask.nonzeroBitCount
         }
-        if readTrial[1] > 0, fetchSorted(geometry, recent, buffers, read: read) { return }
         let buffer = BlockBuffer(count: total * blockSize, from: buffers)
         stored = buffer
         // The range that is not issued yet: its slots in the buffer, and its first block in the file.
@@ -124,12 +80,7 @@ final class CompressedRead {
         guard let stored else { preconditionFailure("frame \(frame) was not fetched") }
         let layout = source.piece.layout, blockSize = StoreLimits.blockSize
         let slot = source.slot + BlockMask.rank(of: layout.storedBlocks(of: frame).lowerBound, in: source.storedMask)
-        var input = stored.base + (places.isEmpty ? slot : places[slot]) * blockSize
-        let steps = 0..<layout.storedBlocks(of: frame).count
-        if !places.isEmpty, steps.contains(where: { places[slot + $0] != places[slot] + $0 }) {
-            input = stored.base + stored.count - 5 * blockSize
-            for step in steps { memcpy(input + step * blockSize, stored.base + places[slot + step] * blockSize, blockSize) }
-        }
+        let input = stored.base + slot * blockSize
         let first = wanted.trailingZeroBitCount, last = StoreLimits.blocksPerUnit - 1 - wanted.leadingZeroBitCount
         if wanted == layout.blockMask(of: frame), wanted.nonzeroBitCount == last - first + 1 {
             return layout.decode(frame, from: input, into: target + (source.origin + first) * blockSize)

@@ -180,11 +180,9 @@ final class DataReader<Device: BlockDevice> {
     /// Returns the index of the first fetched block that is damaged.
     @inline(__always)
     private func decodeAndVerify(_ read: ReadOperation, in buffer: AlignedMemory) -> Int? {
-        if let compressed = read.compressed {
-            return compressed.isOnWorker ? compressed.workerResult : read.decodeAndVerify(frameBuffer)
-        }
+        let undecoded = read.compressed?.decode(into: buffer.base, scratch: frameBuffer)
         return read.expected.first {
-            Checksum.crc32c(UnsafeRawBufferPointer(buffer.block($0.index))) != $0.checksum
+            $0.index == undecoded || Checksum.crc32c(UnsafeRawBufferPointer(buffer.block($0.index))) != $0.checksum
         }?.index
     }
 
@@ -211,16 +209,6 @@ final class DataReader<Device: BlockDevice> {
         guard let buffer = read.buffer else { preconditionFailure("read \(number) has no buffer") }
         for block in read.relocatedBlocks {
             buffer.block(block.index).copyMemory(from: UnsafeRawBufferPointer(block.content.bytes))
-        }
-        if let compressed = read.compressed, readTrial[0] > 0, !read.isCached, !compressed.isOnWorker {
-            (compressed.isOnWorker, read.outstanding, reads[number]) = (true, 1, read)
-            nonisolated(unsafe) let shared = Unmanaged.passUnretained(read)
-            device.compute(
-                {
-                    let read = shared.takeUnretainedValue()
-                    read.compressed?.workerResult = read.decodeAndVerify(BlockBuffer(count: 16 << 10))
-                }, tag: IOTag(.read, number))
-            return nil
         }
         let bad = decodeAndVerify(read, in: buffer)
         guard bad != nil || read.failure != 0 else {
@@ -299,18 +287,6 @@ final class DataReader<Device: BlockDevice> {
             if !read.isCached || cache?.find(address) == nil { addresses.insert(address) }
         }
         return addresses
-    }
-}
-
-extension ReadOperation {
-    fileprivate func decodeAndVerify(_ scratch: BlockBuffer) -> Int? {
-        guard let buffer else { return 0 }
-        let undecoded = compressed?.decode(into: buffer.base, scratch: scratch), trustsFrames = readTrial[2] > 0
-        return expected.first {
-            $0.index == undecoded
-                || (!(trustsFrames && $0.address >> 62 == 1)
-                    && Checksum.crc32c(UnsafeRawBufferPointer(buffer.block($0.index))) != $0.checksum)
-        }?.index
     }
 }
 
