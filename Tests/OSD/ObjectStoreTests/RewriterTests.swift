@@ -98,6 +98,25 @@ extension Harness {
         try harness.verify()
     }
 
+    @Test func burstOfOversizedUnitsIsUnpackedInTheNextSecond() throws {
+        var harness = try store(delay: 100)
+        for half in 0..<2 { try harness.write(1, at: half * 20 * unit, 20 * unit) }
+        try harness.settleRewriting()
+        for index in 0..<40 { try harness.write(1, at: index * unit, 14 * 4096) }
+        #expect(try harness.store.allocatedBytes(of: [object(1)]) > 40 * unit)
+        try harness.pass(seconds: 1)
+        #expect(try harness.store.allocatedBytes(of: [object(1)]) == 40 * unit)
+        try harness.verify()
+    }
+
+    @Test func rewriterYieldsToAFewHundredWrites() throws {
+        var harness = try store(delay: 1)
+        for number in 1...6 { try harness.write(number, 16 * unit) }
+        for _ in 0..<250 { try harness.write(0, 4096) }
+        try harness.pass(seconds: 1)
+        #expect((1...64).contains(harness.store.counters.rewrittenUnits))
+    }
+
     @Test(arguments: 0..<4) func unitMayChangeWhileItIsUnpacked(change: Int) throws {
         var abandoned: UInt64 = 0
         for steps in 0..<8 {

@@ -145,7 +145,9 @@ final class CachedObject {
     func takeCorrectionChange() -> Int { exchange(&correctionChange, with: 0) }
 
     private func recordCorrection(of new: UnitRecord?, at index: Int) {
-        correctionChange += (new?.plainCorrection(at: index) ?? 0) - (unit(index)?.plainCorrection(at: index) ?? 0)
+        let old = unit(index)
+        guard old?.layers != new?.layers else { return }
+        correctionChange += (new?.plainCorrection(at: index) ?? 0) - (old?.plainCorrection(at: index) ?? 0)
     }
 
     private func put(_ unit: UnitRecord?, at index: Int) {

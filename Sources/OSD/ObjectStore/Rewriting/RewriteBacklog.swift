@@ -50,6 +50,8 @@ struct RewriteBacklog {
     private var ready = Deque<Entry>()
     /// Exactly the entries with oversized units, and the version that has them.
     private var oversized = Deque<(entry: Entry, version: ObjectID)>()
+    /// How many of them may still be taken in this second.
+    private var allowedUnpackJobs = RewriteLimits.promptUnpackJobs
     /// How many entries have left `ready`.
     private(set) var servedCount = 0
     private(set) var pendingBytes: [PoolID: UInt64] = [:]
@@ -58,13 +60,16 @@ struct RewriteBacklog {
 
     var count: Int { entries.count }
     var readyCount: Int { ready.count }
-    var hasOversizedUnits: Bool { !oversized.isEmpty }
+    var isUnpackingDue: Bool { allowedUnpackJobs > 0 && !oversized.isEmpty }
     var hasColdUnits: Bool { !ready.isEmpty || hasDelayEnded }
     private var hasDelayEnded: Bool { warm.first.map { second - $0.since >= delaySeconds } ?? false }
 
     func find(_ head: ObjectID) -> Entry? { entries[head] }
 
-    mutating func secondPassed() { second += 1 }
+    mutating func secondPassed() {
+        second += 1
+        allowedUnpackJobs = oversized.count + RewriteLimits.promptUnpackJobs
+    }
 
     /// Adds an entry. The caller must give it units.
     mutating func add(_ head: ObjectID) -> Entry {
@@ -97,7 +102,9 @@ struct RewriteBacklog {
     /// Begins a job that unpacks. Its units stay hot or cooling.
     mutating func takeOversized() -> (entry: Entry, version: ObjectID)? {
         while hasDelayEnded { cool(warm.removeFirst().entry) }
-        while let (entry, version) = oversized.popFirst() {
+        while isUnpackingDue {
+            let (entry, version) = oversized.removeFirst()
+            allowedUnpackJobs -= 1
             entry.taken = entry.oversized & (entry.hot | entry.cooling)
             entry.oversized = 0
             if entry.taken != 0 { return (entry, version) }

@@ -22,6 +22,10 @@ enum RewriteLimits {
     static let minWorkPerSecond = 64
     static let workPerGroup = 4
     static let bytesPerRequest = 16 << 10
+    /// A write counts more than a read, because it waits for the rewriter's records on every copy.
+    static let requestsPerWrite = 4
+    /// So many jobs a second unpack at once. Further units wait for the next second, and share their jobs.
+    static let promptUnpackJobs = 32
     /// In a nearfull store, overwritten blocks must not pile up: the least work is higher, and the delay is short.
     static let minWorkWhenNearfull = 2048
     static let maxDelayWhenNearfull = 2

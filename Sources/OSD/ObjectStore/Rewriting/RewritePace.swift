@@ -14,6 +14,11 @@ struct RewritePace {
         requests += 1 + min(max(0, bytes), StoreLimits.largestDirectWrite) / RewriteLimits.bytesPerRequest
     }
 
+    mutating func recordWrite(bytes: Int) {
+        recordRequest(bytes: bytes)
+        requests += RewriteLimits.requestsPerWrite - 1
+    }
+
     mutating func recordStep(groups: Int) { work += 1 + groups * RewriteLimits.workPerGroup }
 
     mutating func secondPassed(isNearfull: Bool) {

@@ -143,7 +143,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
         for object in workingSet.changedObjects {
             // A new clone has no new data.
             let isWrite = object.id.snap == .head || object.id.pool.poolOfShards != nil
-            pace.recordRequest(bytes: (object.changedUnits.count - 1) * StoreLimits.unitSize)
+            pace.recordWrite(bytes: (object.changedUnits.count - 1) * StoreLimits.unitSize)
             queue.recordChange(of: object, units: object.changedUnits, isWrite: isWrite, &writer)
             for index in object.changedUnits
             where isWrite && object.unit(index)?.oversizedLayer(references: allocator.referenceCount(of:)) != nil {
@@ -164,7 +164,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
     /// Urgent work ignores the pace and the delay. So does unpacking, and a job that is in its way.
     func isStepDue(isUrgent: Bool) -> Bool {
         guard phase == .idle, canWork else { return false }
-        if job?.unpacks == true || queue.backlog.hasOversizedUnits { return true }
+        if job?.unpacks == true || queue.backlog.isUnpackingDue { return true }
         guard isUrgent || pace.allowsWork else { return false }
         return job != nil || mustUpdatePools || queue.backlog.hasColdUnits || queue.isScanDue
             || (isUrgent && queue.backlog.count > 0)

@@ -153,8 +153,8 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// The piece of a packed unit in which the block can be written in place, if there is one.
     func ownPiece(for block: Int, of unit: UnitRecord) -> Piece? {
-        for layer in unit.layers where layer.piece.capacity & (1 << UInt16(block)) != 0 {
-            if layer.piece.compressed == nil, !space.units.isShared(layer.piece.firstExtent) { return layer.piece }
+        for layer in unit.layers where layer.piece.compressed == nil && layer.piece.capacity & (1 << block) != 0 {
+            if !space.units.isShared(layer.piece.firstExtent) { return layer.piece }
         }
         return nil
     }

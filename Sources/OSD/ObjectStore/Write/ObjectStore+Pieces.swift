@@ -41,6 +41,7 @@ extension ObjectStore {
     /// Gives a block of a packed unit a place that no other record uses.
     func makeWritable(_ block: Int, of unit: inout UnitRecord, in object: CachedObject) throws(StoreError) {
         let own = allocator.ownPiece(for: block, of: unit)
+        guard own != unit.piece(of: block) else { return }
         let piece = if let own { own } else { try allocateLooseBlock(block, for: object) }
         unit.place(1 << UInt16(block), in: piece)
     }
