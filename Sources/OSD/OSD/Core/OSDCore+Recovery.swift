@@ -12,7 +12,7 @@ struct RecoveryReservations {
     /// Indexed by reservation kind.
     private var sides = [ReservationQueue](repeating: ReservationQueue(), count: ReservationKind.allCases.count)
     /// True when no PG holds or wants a reservation.
-    private var isIdle = true
+    private(set) var isIdle = true
     private var inProgress = 0
     private var starved: [PGSlot] = []
     /// The limits on concurrent work.
@@ -147,7 +147,7 @@ extension OSDCore {
     func grantReservations() {
         guard isServing else { return }
         // Removals are not urgent: if clients are busy, they continue with the next tick.
-        for kind in ReservationKind.allCases where kind != .removing || !reservations.isBusy {
+        for kind in ReservationKind.allCases where !reservations.isIdle && (kind != .removing || !reservations.isBusy) {
             grantReservations(of: kind)
         }
         for slot in reservations.takePGsToRetry() { hosted[slot]?.recoveryMayResume() }

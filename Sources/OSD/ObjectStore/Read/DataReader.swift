@@ -102,10 +102,15 @@ final class DataReader<Device: BlockDevice> {
             issueDeviceRead(read, into: target, at: found.address)
             run = nil
         }
+        // Copying a record is costly, so its blocks share one copy.
+        var unit = UnitRecord(extent: .absent)
         for index in 0..<count {
             let block = first + UInt64(index)
             let within = Int(block) % StoreLimits.blocksPerUnit
-            guard let unit = object.unit(Int(block) / StoreLimits.blocksPerUnit), unit.has(within) else {
+            if index == 0 || within == 0 {
+                unit = object.unit(Int(block) / StoreLimits.blocksPerUnit) ?? UnitRecord(extent: .absent)
+            }
+            guard unit.has(within) else {
                 issue()
                 _ = buffer.block(index).initializeMemory(as: UInt8.self, repeating: 0)
                 if !read.isCached { read.checksums.append(checksumOfHole) }
