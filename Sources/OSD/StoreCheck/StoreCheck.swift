@@ -380,8 +380,8 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     /// True if the unit's extents are valid, so that its data can be checked.
     private mutating func hasValidExtent(_ unit: UnitRecord, _ number: UInt64, _ index: Int) -> Bool {
         let owner = owners[number]
+        for layer in unit.layers where seen[layer.piece.firstExtent] == nil { totals.add(layer.piece) }
         if let id = owner?.id {
-            for layer in unit.layers where seen[layer.piece.firstExtent] == nil { totals.add(layer.piece, of: id) }
             totals.addCorrection(unit.plainCorrection(at: index), of: id)
         } else {
             reportFinding(.orphan, nil, "unit \(index) of object number \(number), which does not exist")

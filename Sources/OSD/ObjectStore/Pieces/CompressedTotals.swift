@@ -19,10 +19,9 @@ package struct CompressedTotals {
 
     package init() {}
 
-    /// Counts a piece of the object. With -1 for `times`, it no longer counts.
-    package mutating func add(_ piece: Piece, of object: ObjectID, times: Int = 1) {
-        guard piece.plainBlocks > 0 else { return }
-        let pool = piece.compressed?.pool ?? object.owningPool
+    /// Counts a piece. With -1 for `times`, it no longer counts.
+    package mutating func add(_ piece: Piece, times: Int = 1) {
+        guard let pool = piece.pool else { return }
         add(plainBlocks: times * piece.plainBlocks, storedBlocks: times * piece.storedBlocks, to: pool)
     }
 
@@ -39,8 +38,8 @@ package struct CompressedTotals {
 
     /// The totals, with so many bytes of gaps for each stored byte.
     func usage(gapRatio: Double) -> [PoolID: CompressionUsage] {
-        byPool.mapValues { sizes in
-            let stored = UInt64(clamping: sizes.storedBytes), gaps = min(Double(stored) * gapRatio, 0x1p62)
+        byPool.filter { $0.value.storedBytes > 0 }.mapValues { sizes in
+            let stored = UInt64(sizes.storedBytes), gaps = min(Double(stored) * gapRatio, 0x1p62)
             return CompressionUsage(
                 plainBytes: UInt64(clamping: sizes.plainBytes), storedBytes: stored + UInt64(gaps.rounded()))
         }
@@ -49,7 +48,7 @@ package struct CompressedTotals {
     mutating func putChanges(_ writer: inout KeyBatchWriter) {
         while let pool = changed.popLast() {
             let key = StoreKeys.compressedTotals(pool)
-            guard let sizes = byPool[pool], sizes.storedBytes > 0 else {
+            guard let sizes = byPool[pool], sizes != Sizes() else {
                 byPool[pool] = nil
                 writer.remove(key)
                 continue
@@ -72,6 +71,8 @@ package struct CompressedTotals {
 }
 
 extension Piece {
+    fileprivate var pool: PoolID? { if case .loose(_, _, let pool) = self { pool } else { compressed?.pool } }
+
     /// The blocks that a compressed piece or a loose block holds; 0 for an extent.
     fileprivate var plainBlocks: Int { if case .extent = self { 0 } else { capacity.nonzeroBitCount } }
 }

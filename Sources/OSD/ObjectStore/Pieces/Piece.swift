@@ -5,15 +5,16 @@ import Wire
 ///
 /// | bytes | what |
 /// |---|---|
-/// | 1 | the kind: 0 for a whole unit, 1 for a small object's part, 2 for a loose block, 3 for a compressed piece |
+/// | 1 | the kind: 0 for a whole unit, 1 for a small object's part, 3 for a compressed piece, 4 for a loose block; 2 for one without a pool is only read |
 /// | 4 | kind 0: the unit's number |
-/// | 5 | kinds 1 and 2: the unit's number, and the part as in `UnitRecord` |
+/// | 5 | kinds 1, 2 and 4: the unit's number, and the part as in `UnitRecord` |
+/// | 8 | kind 4: the pool for which the block is counted |
 /// | … | kind 3: see `CompressedPiece` |
 package enum Piece: Hashable {
     /// Each block is at its own offset.
     case extent(UnitExtent)
     /// A part of one block, which holds this block of the unit.
-    case loose(UnitExtent, block: UInt8)
+    case loose(UnitExtent, block: UInt8, pool: PoolID)
     case compressed(CompressedPiece)
 
     package var compressed: CompressedPiece? { if case .compressed(let piece) = self { piece } else { nil } }
@@ -23,7 +24,7 @@ package enum Piece: Hashable {
     /// All extents of a piece have as many references as this one.
     package var firstExtent: UnitExtent {
         switch self {
-        case .extent(let extent), .loose(let extent, _): extent
+        case .extent(let extent), .loose(let extent, _, _): extent
         case .compressed(let piece): piece.parts[0]
         }
     }
@@ -35,7 +36,7 @@ package enum Piece: Hashable {
     var capacity: UInt16 {
         switch self {
         case .extent(let extent): extent.blocks >> UInt16(extent.first)
-        case .loose(_, let block): 1 << UInt16(block)
+        case .loose(_, let block, _): 1 << UInt16(block)
         case .compressed(let piece): piece.layout.blocks
         }
     }
@@ -53,9 +54,10 @@ package enum Piece: Hashable {
         case .extent(let part):
             writer.writeU8(1)
             part.encodePart(into: &writer)
-        case .loose(let part, _):
-            writer.writeU8(2)
+        case .loose(let part, _, let pool):
+            writer.writeU8(4)
             part.encodePart(into: &writer)
+            writer.writeI64(pool.rawValue)
         case .compressed(let piece):
             writer.writeU8(3)
             piece.encode(into: &writer)
@@ -64,11 +66,13 @@ package enum Piece: Hashable {
 
     /// Decodes the piece in which a record has `blocks`.
     init(from reader: inout ByteReader, holding blocks: UInt16) throws(WireError) {
+        let block = UInt8(blocks.trailingZeroBitCount)
         switch try reader.readU8() {
         case 0: self = .extent(UnitExtent(unit: try reader.readU32()))
         case 1: self = .extent(try UnitExtent(partFrom: &reader))
-        case 2: self = .loose(try UnitExtent(partFrom: &reader), block: UInt8(blocks.trailingZeroBitCount))
+        case 2: self = .loose(try UnitExtent(partFrom: &reader), block: block, pool: PoolID(-1))
         case 3: self = .compressed(try CompressedPiece(from: &reader))
+        case 4: self = .loose(try UnitExtent(partFrom: &reader), block: block, pool: PoolID(try reader.readI64()))
         case let kind: throw WireError("a piece of kind \(kind)")
         }
         guard blocks != 0, blocks & ~capacity == 0 else {

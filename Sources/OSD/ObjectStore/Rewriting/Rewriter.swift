@@ -84,7 +84,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// The growth of the gaps that is worth a pass.
     private var gapLimit: Int {
-        let blocks = allocator.compressedTotals.values.reduce(0) { $0 + Int($1.storedBytes) } / StoreLimits.blockSize
+        let blocks = allocator.compressedTotals.values.reduce(0) { $0 + max(0, $1.storedBytes) } / StoreLimits.blockSize
         let divisor = allocator.space.isFull ? RewriteLimits.gapDivisorWhenFull : RewriteLimits.gapDivisor
         return blocks == 0 ? .max : max(RewriteLimits.minGapBlocks, blocks / divisor)
     }

@@ -127,7 +127,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
             missing -= Int(part.count)
         }
         let piece = CompressedPiece(pool: object.owningPool, layout: layout, parts: parts)
-        totals.add(.compressed(piece), of: object)
+        totals.add(.compressed(piece))
         return piece
     }
 
@@ -136,8 +136,8 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
         let part = try allocateLargestPart(1...1, newUnits)
         space.markLoose(part)
         recordAllocation(part)
-        let piece = Piece.loose(part, block: UInt8(block))
-        totals.add(piece, of: object)
+        let piece = Piece.loose(part, block: UInt8(block), pool: object.owningPool)
+        totals.add(piece)
         return piece
     }
 
@@ -195,15 +195,15 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// Drops a reference to a piece.
-    func release(_ piece: Piece, of object: CachedObject, _ batch: Batch) throws(StoreError) {
+    func release(_ piece: Piece, _ batch: Batch) throws(StoreError) {
         try piece.forEachExtent { extent throws(StoreError) in try release(extent, batch) }
-        if referenceCount(of: piece) == 0 { totals.add(piece, of: object.id, times: -1) }
+        if referenceCount(of: piece) == 0 { totals.add(piece, times: -1) }
     }
 
     /// Drops the references that a unit record holds.
-    func release(_ unit: UnitRecord, of object: CachedObject, _ batch: Batch) throws(StoreError) {
+    func release(_ unit: UnitRecord, _ batch: Batch) throws(StoreError) {
         if !unit.isPacked { try release(unit.extent, batch) }
-        for layer in unit.layers { try release(layer.piece, of: object, batch) }
+        for layer in unit.layers { try release(layer.piece, batch) }
     }
 
     /// The extent must still have a reference.

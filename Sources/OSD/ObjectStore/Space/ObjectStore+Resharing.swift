@@ -38,7 +38,7 @@ extension ObjectStore {
             for index in indices {
                 guard let copy = version.unit(index), let original = older.unit(index) else { continue }
                 version.setUnit(index, try share(original, of: older.number, index, with: version.number, index))
-                try allocator.release(copy, of: version, batch)
+                try allocator.release(copy, batch)
             }
             workingSet.recordChange(of: version)
             putChangedRecords(&writer)

@@ -52,10 +52,8 @@ extension ObjectStore {
 
     /// Stores `unit` in the object, and releases the extents in which it no longer has blocks.
     func store(_ unit: inout UnitRecord, in object: CachedObject, _ index: Int, _ batch: Batch) throws(StoreError) {
-        while !unit.layers.isEmpty, let empty = unit.removeEmptyPiece() {
-            try allocator.release(empty, of: object, batch)
-        }
-        if unit.present == 0 { try allocator.release(unit, of: object, batch) }
+        while !unit.layers.isEmpty, let empty = unit.removeEmptyPiece() { try allocator.release(empty, batch) }
+        if unit.present == 0 { try allocator.release(unit, batch) }
         object.setUnit(index, unit.present == 0 ? nil : unit)
     }
 

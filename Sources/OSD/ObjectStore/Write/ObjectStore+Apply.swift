@@ -148,7 +148,7 @@ extension ObjectStore {
         var indices = object.changedUnits.filter { object.unit($0) == nil }
         for index in 0..<object.unitCount {
             guard let unit = object.unit(index) else { continue }
-            try allocator.release(unit, of: object, batch)
+            try allocator.release(unit, batch)
             indices.append(index)
         }
         // Coalesce even if this version shares nothing: recovery may have put it between two versions that do.
@@ -279,7 +279,7 @@ extension ObjectStore {
                     }
                     // A smaller write may have to be merged with this unit before it is on disk.
                     recent.add(unit: number, in: buffer, at: n * StoreLimits.blocksPerUnit, blocks: .max, batch)
-                    if let before = object.unit(index) { try allocator.release(before, of: object, batch) }
+                    if let before = object.unit(index) { try allocator.release(before, batch) }
                     object.setUnit(index, unit)
                 }
             }

@@ -64,7 +64,7 @@ extension ObjectStore {
             try cloneUnit(from, at: offset + (next - at), count: Int(stop - next), to: copy, index, at: next, batch)
             next = stop
         }
-        for unit in held { try allocator.release(unit, of: copy, batch) }
+        for unit in held { try allocator.release(unit, batch) }
         if last > copy.record?.size ?? 0 { copy.record?.size = last }
     }
 
@@ -82,7 +82,7 @@ extension ObjectStore {
             let unit = try source.unit(Int(from / unitSize)).map { unit throws(StoreError) in
                 try share(unit, of: source.number, Int(from / unitSize), with: owner, index)
             }
-            if let before { try allocator.release(before, of: copy, batch) }
+            if let before { try allocator.release(before, batch) }
             if before != nil || unit != nil { copy.setUnit(index, unit) }
             return
         }
@@ -99,7 +99,7 @@ extension ObjectStore {
         try source.copyRange(from: from, count: count, to: start, of: buffer, &content, workingSet, buffers)
         if content.present == 0 {
             if let before = copy.unit(index) {
-                try allocator.release(before, of: copy, batch)
+                try allocator.release(before, batch)
                 copy.setUnit(index, nil)
             }
         } else {
@@ -133,7 +133,7 @@ extension ObjectStore {
         let preserved = before.present & keeping
         if preserved == 0 {
             let extent = try allocateExtent(for: object, index, blocks: needed, insteadOf: before.extent)
-            try allocator.release(before, of: object, batch)
+            try allocator.release(before, batch)
             object.setUnit(index, UnitRecord(extent: extent))
         } else {
             let buffer = BlockBuffer(count: StoreLimits.unitSize, from: buffers)
@@ -174,7 +174,7 @@ extension ObjectStore {
         } else {
             recent.add(unit: extent.unit, in: buffer, at: 0, blocks: content.present, batch)
         }
-        if let before = object.unit(index) { try allocator.release(before, of: object, batch) }
+        if let before = object.unit(index) { try allocator.release(before, batch) }
         object.setUnit(index, unit)
         let first = content.present.trailingZeroBitCount
         // There may be empty blocks between those with data. Their bytes do not matter, but must be initialised.

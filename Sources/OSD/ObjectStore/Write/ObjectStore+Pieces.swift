@@ -63,7 +63,7 @@ extension ObjectStore {
             try store(&unit, in: object, index, batch)
             workingSet.recordChange(of: object)
         }
-        try allocator.release(piece, of: users[0].object, batch)
+        try allocator.release(piece, batch)
     }
 
     private func allocateLooseBlock(_ block: Int, for object: CachedObject) throws(StoreError) -> Piece {
