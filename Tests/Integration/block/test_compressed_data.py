@@ -182,7 +182,8 @@ def test_overwrites_on_full_osds_fail_only_if_the_data_no_longer_fits(start_pool
     with pytest.raises(nbd.Error, match="No space left"):
         disk.write_all((offset, disk.random.randbytes(UNIT)) for offset in range(0, end, UNIT))
     disk.check()
-    disk.discard(512, 2 * SIZE)
+    # A full erasure-coded pool discards only whole blocks.
+    disk.discard(512 if kind == "replicated" else BLOCK, 2 * SIZE)
     wait_for_space(cluster, 0.9 * CAPACITY)
     wait_until("no OSD is full", lambda: "OSD_FULL" not in cluster.health_checks())
     disk.write_at(3 * SIZE, MIB)

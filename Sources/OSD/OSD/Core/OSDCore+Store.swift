@@ -4,6 +4,7 @@ import Protocol
 import Wire
 
 /// The OSD's control of its store: the memory target, compression, and when the store converts its format.
+/// Each map is applied at once, because recovery into a new store may begin within its first second.
 extension OSDCore {
     /// The monitor lets the store convert to the newest format. The permission ends unless it is repeated.
     public func allowConversion() {
@@ -27,8 +28,8 @@ extension OSDCore {
 
     public func compresses(_ pool: PoolID) -> Bool { environment.store.compresses(pool) }
 
-    func countOSDsOnHost(in map: OSDMap) {
-        let machine = map.osds[id]?.machine
-        osdsOnHost = max(1, map.osds.values.count { machine != nil && $0.machine == machine })
+    func configureStore(for map: OSDMap) {
+        environment.store.setCompression(map.compressionPolicies, delaySeconds: reservations.settings.coldSeconds)
+        osdsOnHost = map.osds[id]?.machine.map { machine in map.osds.values.count { $0.machine == machine } } ?? 1
     }
 }

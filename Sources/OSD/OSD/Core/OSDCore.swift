@@ -171,6 +171,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         // messages may have been lost.
         if !isUpInMap { sessions.forgetIncoming() }
         guard isServing else { return }
+        configureStore(for: map)
         guard isUpInMap else { return setHeartbeatPeers(rejoining.peers.filter { map.isUp($0) }) }
         var wanted = Set<OSDID>()
         for pg in hosted.all {
@@ -183,7 +184,6 @@ public final class OSDCore<Environment: OSDEnvironment> {
         wanted.remove(id)
         for osd in wanted.sorted() { _ = session(to: osd) }
         setHeartbeatPeers(wanted)
-        countOSDsOnHost(in: map)
     }
 
     func session(to osd: OSDID) -> SessionID? {
