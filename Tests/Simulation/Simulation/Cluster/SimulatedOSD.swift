@@ -294,7 +294,7 @@ final class SimulatedDisk {
     }
 
     /// A new disk with an empty store.
-    init(_ identity: StoreIdentity, machine: String, capacity: ByteCount) throws {
+    init(_ identity: StoreIdentity, machine: String, mayBeOld: Bool, capacity: ByteCount) throws {
         (self.identity, self.machine) = (identity, machine)
         keys = SimulatedKeys()
         device = SimulatedDevice(capacity: 64 << 20)
@@ -303,7 +303,7 @@ final class SimulatedDisk {
         options.growth = 1 << 20
         options.deferredSize = 1 << 20
         // Disks differ, so that a cluster has stores that convert, and stores that have to load much.
-        options.hasNewestFormat = identity.store.low % 3 != 0
+        options.hasNewestFormat = !mayBeOld || identity.store.low % 3 != 0
         options.pagesPerConversionStep = 1
         keys.isCold = identity.store.low % 2 == 0
         options.blocksInMemory = keys.isCold ? 0 : 64
