@@ -37,3 +37,9 @@ int nacre_hmac(int kind, const uint8_t *key, size_t key_count, const uint8_t *by
   if (key_count > INT_MAX) return 0;
   return HMAC(method(kind), key_count ? key : none, (int)key_count, bytes, count, code, NULL) != NULL;
 }
+
+int nacre_scrypt(
+    const uint8_t *password, size_t count, const uint8_t *salt, size_t salt_count, uint64_t blocks, uint64_t passes,
+    uint8_t *key) {
+  return EVP_PBE_scrypt((const char *)password, count, salt, salt_count, blocks, 8, passes, 256 << 20, key, 32) == 1;
+}

@@ -53,6 +53,13 @@ public final class Digest: @unchecked Sendable {
         return digest.finish()
     }
 
+    /// A slow hash of 32 bytes, which needs `blocks` KiB of memory. Nil if OpenSSL refuses the parameters.
+    package static func scrypt(_ password: Bytes, salt: Bytes, blocks: UInt64, passes: UInt64) -> Bytes? {
+        var key = [UInt8](repeating: 0, count: 32)
+        let done = nacre_scrypt(password.array, password.count, salt.array, salt.count, blocks, passes, &key)
+        return done == 1 ? Bytes(key) : nil
+    }
+
     /// The authentication code of a message under a key.
     public static func hmac(_ message: Bytes, key: Bytes, _ kind: Kind = .sha256) -> Bytes {
         Bytes(count: kind.size) { code in

@@ -52,6 +52,23 @@ public final class TLSContext: @unchecked Sendable {
         return context
     }
 
+    /// For a server whose certificates and private key are PEM texts.
+    package static func server(chain: String, privateKey: String) throws(TLSError) -> TLSContext {
+        let context = try TLSContext(isAcceptor: true, isLenient: true)
+        guard nacre_tls_show_pem(context.pointer, chain, privateKey) == 1 else {
+            throw TLSError(.broken, lastErrorText())
+        }
+        return context
+    }
+
+    /// For a client that trusts only this certificate.
+    package static func client(pinning certificate: Certificate) throws(TLSError) -> TLSContext {
+        let context = try TLSContext(isAcceptor: false, isLenient: true)
+        let done = withExtendedLifetime(certificate) { nacre_tls_pin(context.pointer, certificate.pointer) }
+        guard done == 1 else { throw .noMemory }
+        return context
+    }
+
     /// For a protocol that prescribes TLS 1.3 with pre-shared keys, a cipher suite and groups. The names are OpenSSL's.
     package static func prescribed(
         isAcceptor: Bool, suite: String, groups: String, recordsPerKey: Int
@@ -87,7 +104,7 @@ public final class TLSContext: @unchecked Sendable {
         revocations = lists
     }
 
-    private static func lastErrorText() -> String {
+    static func lastErrorText() -> String {
         var text = [CChar](repeating: 0, count: 256)
         nacre_tls_context_why(&text, text.count)
         return decodeCString(text)

@@ -3,6 +3,7 @@
 #include <stdint.h>
 
 #include "blocks.h"
+#include "certificate.h"
 #include "copenssl_tls.h"
 #include "digest.h"
 #include "sealing.h"

@@ -15,3 +15,7 @@ int nacre_digest_add(nacre_digest *, const uint8_t *bytes, size_t count);
 int nacre_digest_finish(nacre_digest *, uint8_t *digest);
 /// Writes the HMAC of `count` bytes under a key.
 int nacre_hmac(int kind, const uint8_t *key, size_t key_count, const uint8_t *bytes, size_t count, uint8_t *code);
+/// Writes 32 bytes of scrypt, with blocks of 1 KiB (r = 8). Fails if that needs more than 256 MiB.
+int nacre_scrypt(
+    const uint8_t *password, size_t count, const uint8_t *salt, size_t salt_count, uint64_t blocks, uint64_t passes,
+    uint8_t *key);
