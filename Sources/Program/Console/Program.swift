@@ -171,5 +171,5 @@ struct NacreCommand: AsyncParsableCommand {
             UpCommand.self, MonitorCommand.self, OSDCommand.self, MetadataServerCommand.self, NBDCommand.self,
             DiskCommand.self, ResetCommand.self, KeepConnectionsCommand.self,
         ] + CommandTree.commandGroups + [S3Command.self, BackupCommand.self, MirrorCommand.self, CSICommand.self]
-            + CommandTree.others)
+            + [DashboardCommand.self] + CommandTree.others)
 }

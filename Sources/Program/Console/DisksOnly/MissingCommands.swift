@@ -21,3 +21,10 @@ struct CSICommand: ParsableCommand {
     @Argument(parsing: .captureForPassthrough, help: .hidden) var words: [String] = []
     func run() throws { throw FurtherServices.missing("Kubernetes") }
 }
+
+struct DashboardCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "dashboard", abstract: "Not in this build: `tools/quickstart --all` adds the dashboard.")
+    @Argument(parsing: .captureForPassthrough, help: .hidden) var words: [String] = []
+    func run() throws { throw FurtherServices.missing("the dashboard") }
+}

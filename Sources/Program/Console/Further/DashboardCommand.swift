@@ -1,0 +1,3 @@
+import DashboardCommands
+
+typealias DashboardCommand = DashboardCommands.DashboardCommand

@@ -1,0 +1,109 @@
+import ArgumentParser
+import ClusterMap
+import CommandSupport
+import Glibc
+import MonitorModel
+import NIOCore
+import Reports
+import SecureTransport
+
+/// Chooses the certificate: the administrator's, the stored one, or a new one.
+struct CertificateOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("Your certificate as PEM, followed by its intermediate ones.", valueName: "file"))
+    var certificate: String?
+    @Option(help: ArgumentHelp("Its key, if that is in another file.", valueName: "file"))
+    var privateKey: String?
+    @Option(
+        help: ArgumentHelp(
+            "Generate a certificate for this name, and for the monitors' addresses. May be repeated.", valueName: "name"))
+    var hostname: [String] = []
+
+    private static let maxNames = 32
+    /// Apple's systems refuse more than 825.
+    private static let validDays: Int32 = 820
+    private static let renewalSeconds: UInt64 = 30 * 86400
+    private static var now: UInt64 { UInt64(clamping: time(nil)) }
+
+    func validate() throws {
+        if privateKey != nil, certificate == nil { throw ValidationError("--private-key needs --certificate") }
+        if certificate != nil, !hostname.isEmpty {
+            throw ValidationError("--hostname generates a certificate: leave out either it or --certificate")
+        }
+        if hostname.count > Self.maxNames { throw ValidationError("give --hostname at most \(Self.maxNames) times") }
+        if let name = hostname.first(where: { !Self.isAddress($0) && !Self.isHostName($0) }) {
+            throw ValidationError("--hostname \(name.debugDescription) is invalid: give a DNS name or an IP address")
+        }
+    }
+
+    /// The administrator's certificate, if one is given. Refuses one that no server could use.
+    func read() throws(CommandError) -> DashboardCertificate? {
+        guard let path = certificate else { return nil }
+        let keyPath = privateKey ?? path
+        let text = try LocalFile.text(path, atMost: 1 << 20, what: "a certificate")
+        let keyText = keyPath == path ? text : try LocalFile.text(keyPath, atMost: 1 << 20, what: "a private key")
+        // The chain is not secret, so it must not contain the key of a combined file.
+        let chain = Self.blocks("CERTIFICATE", in: text), key = Self.blocks("PRIVATE KEY", in: keyText)
+        guard let validity = Certificate(pem: chain)?.validity else {
+            throw CommandError(errno: EINVAL, "\(path) has no certificate: give a file in the format PEM")
+        }
+        guard validity.contains(Self.now) else {
+            let (start, end) = (TextFormat.time(validity.lowerBound), TextFormat.time(validity.upperBound))
+            throw CommandError(errno: EINVAL, "\(path) is valid from \(start) to \(end): give a current certificate")
+        }
+        guard !key.isEmpty, !key.contains("ENCRYPTED") else {
+            throw CommandError(errno: EINVAL, "\(keyPath) has no unencrypted key as PEM: give one with --private-key")
+        }
+        do { _ = try TLSContext.server(chain: chain, privateKey: key) } catch {
+            throw CommandError(errno: EINVAL, "cannot use \(path) with the key in \(keyPath): \(error)")
+        }
+        return DashboardCertificate(chain: chain, privateKey: key, expires: validity.upperBound)
+    }
+
+    /// Keeps the stored certificate if it still serves, because browsers warn of each new one.
+    func renew(_ stored: DashboardCertificate?, for hosts: [String]) throws -> DashboardCertificate {
+        guard let stored, let old = Certificate(pem: stored.chain), old.isGenerated || hostname.isEmpty else {
+            return try Self.generate(for: hostname + hosts)
+        }
+        let isDue = stored.expires <= Self.now + Self.renewalSeconds
+        if old.isGenerated, isDue || !(hostname + hosts).allSatisfy(old.covers) {
+            return try Self.generate(for: (hostname.isEmpty ? old.names : hostname) + hosts)
+        }
+        if isDue { Notice.printMessage("your certificate needs renewal: give a new one with --certificate") }
+        return stored
+    }
+
+    private static func generate(for hosts: [String]) throws -> DashboardCertificate {
+        let names = Set((hosts + ["localhost", HostName.current]).map { address($0) ?? $0.lowercased() }).sorted()
+        let (pem, key) = try Certificate.generate(
+            subject: Certificate.generatedSubject, hostNames: names.filter(isHostName),
+            addresses: names.filter(isAddress), days: validDays)
+        return DashboardCertificate(chain: pem, privateKey: key, expires: now + UInt64(validDays) * 86400)
+    }
+
+    /// The blocks of a PEM text whose label ends with these words.
+    private static func blocks(_ label: String, in text: String) -> String {
+        var (blocks, isInside) = ("", false)
+        for line in text.split(whereSeparator: \.isNewline) {
+            if line.contains("-----BEGIN") { isInside = line.hasPrefix("-----BEGIN") && line.contains(label + "-----") }
+            if isInside { blocks += line + "\n" }
+            if line.hasPrefix("-----END") { isInside = false }
+        }
+        return blocks
+    }
+
+    /// The canonical form of an IP address; nil for other text.
+    private static func address(_ text: String) -> String? { try? SocketAddress(ipAddress: text, port: 0).ipAddress }
+
+    private static func isAddress(_ text: String) -> Bool { address(text) != nil }
+
+    private static func isHostName(_ text: String) -> Bool {
+        text.utf8.count <= 253 && text.contains(where: \.isLetter)
+            && text.wholeMatch(of: #/(\*\.)?[A-Za-z0-9_-]{1,63}(\.[A-Za-z0-9_-]{1,63})*/#) != nil
+    }
+}
+
+extension Certificate {
+    fileprivate static let generatedSubject = "Nacre dashboard"
+
+    var isGenerated: Bool { subject == Self.generatedSubject }
+}

@@ -1,0 +1,100 @@
+import ArgumentParser
+import CommandSupport
+import Glibc
+import MonitorModel
+import Reports
+
+/// `nacre dashboard …`.
+package struct DashboardCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "dashboard", abstract: "Manage the web page from which a team runs the cluster.",
+        subcommands: [Enable.self, Disable.self, Status.self, ShowCertificate.self, UserCommand.self])
+
+    package init() {}
+
+    struct Enable: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "enable", abstract: "Serve the dashboard over HTTPS on every monitor's host.",
+            discussion: """
+                The cluster must require keys. Options that are left out keep their values. A generated certificate is \
+                renewed if it expires within 30 days, or lacks a monitor's address.
+                """)
+
+        enum Scope: String, CaseIterable, ExpressibleByArgument { case monitor, all }
+
+        private static let standardPort: UInt16 = 8443
+
+        @Option(help: "The TCP port. Default: \(standardPort).")
+        var port: Int?
+        @Option(help: ArgumentHelp("Listen at the monitor's address (default), or at all of its host.", valueName: "scope"))
+        var listen: Scope?
+        @OptionGroup var certificateOptions: CertificateOptions
+        @OptionGroup var clientOptions: ClientOptions
+
+        func validate() throws {
+            guard let port, !(1...65535).contains(port) else { return }
+            throw ValidationError("--port is \(port): give a number from 1 to 65535")
+        }
+
+        func run() async throws {
+            let given = try certificateOptions.read()
+            try await clientOptions.withDashboard { dashboard in
+                let former = try await dashboard.status().settings
+                let settings = DashboardSettings(
+                    port: port.map { UInt16($0) } ?? former?.port ?? Self.standardPort,
+                    listensEverywhere: listen.map { $0 == .all } ?? former?.listensEverywhere ?? false,
+                    certificate: try given ?? certificateOptions.renew(former?.certificate, for: dashboard.hosts))
+                try await dashboard.administration.send("dashboard enable", [:], input: settings.json())
+                let report = try await dashboard.report(waiting: true)
+                clientOptions.output.show(report, plain: \.text)
+                guard report.servers.contains(where: \.answers) else {
+                    throw CommandError(
+                        errno: EHOSTUNREACH,
+                        "the dashboard is enabled, but no monitor answers at port \(settings.port): see the monitors' "
+                            + "logs and the firewall, or give another --port")
+                }
+            }
+        }
+    }
+
+    struct Disable: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "disable", abstract: "Stop the dashboard, with its sessions and jobs. Users and settings stay.")
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            try await clientOptions.withDashboard { dashboard in
+                let message = try await dashboard.administration.sendChange("dashboard disable")
+                for server in try await dashboard.report(waiting: true).servers where server.answers {
+                    Notice.printMessage("\(server.url) answers until its monitor reaches the others")
+                }
+                clientOptions.output.printMessage(message)
+            }
+        }
+    }
+
+    struct Status: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "status", abstract: "Show the dashboard's addresses, and whether they answer.")
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            try await clientOptions.withDashboard { clientOptions.output.show(try await $0.report(), plain: \.text) }
+        }
+    }
+
+    struct ShowCertificate: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "certificate", abstract: "Print the certificate, for clients that should trust it.")
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            try await clientOptions.withDashboard { dashboard in
+                guard let chain = try await dashboard.status().settings?.certificate.chain else {
+                    throw CommandError(errno: ENOENT, "there is no certificate yet: run `nacre dashboard enable`")
+                }
+                clientOptions.output.show(SingleValueReport(chain), plain: \.value)
+            }
+        }
+    }
+}

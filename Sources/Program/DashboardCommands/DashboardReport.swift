@@ -1,0 +1,56 @@
+import ClusterMap
+import Reports
+import S3Wire
+import SecureTransport
+import Wire
+
+/// The result of `dashboard status`.
+struct DashboardReport: ReadableReport {
+    struct Server: Codable {
+        let url: String
+        /// Whether the host of the command reaches it.
+        let answers: Bool
+        let loopbackOnly: Bool
+
+        init(_ endpoint: Endpoint, listensEverywhere: Bool, answers: Bool) {
+            let host = endpoint.isLoopback && listensEverywhere ? HostName.current : endpoint.host
+            url = "https://\(Endpoint(host: host, port: endpoint.port))"
+            self.answers = answers
+            loopbackOnly = endpoint.isLoopback && !listensEverywhere
+        }
+
+        var text: String {
+            guard answers else { return "\(url) (no answer)" }
+            return loopbackOnly ? "\(url) (for other hosts, run `nacre dashboard enable --listen all`)" : url
+        }
+    }
+
+    struct CertificateSummary: Codable {
+        let generated: Bool
+        let names: [String]
+        let expires: String
+        let fingerprint: String
+
+        init(_ certificate: Certificate) {
+            (generated, names) = (certificate.isGenerated, certificate.names)
+            expires = TextFormat.time(certificate.validity.upperBound)
+            fingerprint = certificate.fingerprint.hexadecimal
+        }
+    }
+
+    let enabled: Bool
+    let users: Int
+    var servers: [Server] = []
+    var certificate: CertificateSummary?
+
+    var text: String {
+        guard enabled, let certificate else { return "the dashboard is disabled" }
+        return """
+            \(servers.map { "address:      \($0.text)" }.joined(separator: "\n"))
+            certificate:  \(certificate.generated ? "generated " : "")for \(certificate.names.joined(separator: ", "))
+            expires:      \(certificate.expires)
+            SHA-256:      \(certificate.fingerprint)
+            users:        \(users > 0 ? "\(users)" : "none; add one with `nacre dashboard user set admin`")
+            """
+    }
+}
