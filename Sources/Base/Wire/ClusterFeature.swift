@@ -88,6 +88,9 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     case parentCache = "the cache of parents"
     /// The map has the settings of pools, and stores have format 7.
     case compression = "compression"
+    /// Monitors keep its settings and users, and log lines name their user and their pool.
+    case dashboard = "the dashboard"
+    case webhook = "a webhook"
 
     /// The level that introduces the feature.
     package var level: FormatLevel { FormatLevel(rawValue: levelNumber) }
@@ -111,7 +114,7 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
             .attachments, .numberedConnections, .reopenedSessions, .groupsInTrash, .crashReports, .networkProbes,
             .s3GatewayRecords, .poolBackups, .expiringCopies, .s3Registry, .morePolicyConditions, .staleSessions,
             .restoredSubvolumes, .subvolumeGroupQuotas, .subvolumeKeys, .slowOSDs, .deadHostDetection,
-            .stretchMode, .parentCache, .compression:
+            .stretchMode, .parentCache, .compression, .dashboard, .webhook:
             11
         }
     }

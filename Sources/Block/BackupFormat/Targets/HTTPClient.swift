@@ -4,8 +4,8 @@ import Synchronization
 import Wire
 
 /// Sends HTTP requests with libcurl, and keeps their connections. Proxies come from the environment.
-final class HTTPClient: Sendable {
-    enum Outcome: Sendable {
+package final class HTTPClient: Sendable {
+    package enum Outcome: Sendable {
         /// The lines of `head` are in lower case.
         case response(status: Int, head: [String], body: Bytes)
         /// `isFinal` if repeating the request cannot help.
@@ -44,10 +44,12 @@ final class HTTPClient: Sendable {
     private let idle = Mutex<[Connection]>([])
 
     /// `certificates` are the CAs to trust, as PEM; nil for those of the system.
-    init(certificates: String?) { self.certificates = certificates ?? "" }
+    package init(certificates: String?) { self.certificates = certificates ?? "" }
 
     /// Fails if the response has more than `limit` bytes.
-    func send(_ method: String, _ url: String, headers: [String], body: Bytes?, limit: Int) async throws -> Outcome {
+    package func send(
+        _ method: String, _ url: String, headers: [String], body: Bytes?, limit: Int
+    ) async throws -> Outcome {
         try await BlockingCall<Outcome>.run { [self] isCancelled in
             let connection = try idle.withLock { $0.popLast() } ?? Connection()
             defer { idle.withLock { $0.append(connection) } }
