@@ -62,6 +62,10 @@ package enum MonitorBounds {
     package static let (backupTargets, backupSchedules) = (64, 4096)
     /// The maximum sizes of their records, in bytes.
     package static let (backupTarget, backupSchedule) = (512 << 10, 2048)
+    /// The maximum number of the dashboard's users.
+    package static let dashboardUsers = 256
+    /// The maximum sizes of the dashboard's settings, of a password's hash and of the webhook's URL, in bytes.
+    package static let (dashboardSettings, passwordHash, webhookURL) = (64 << 10, 256, 2048)
     /// The number of lines stored for each channel of the cluster log.
     package static let logLines: UInt64 = 500
     /// The maximum number of log lines that wait for an epoch. Beyond that, the oldest are dropped.

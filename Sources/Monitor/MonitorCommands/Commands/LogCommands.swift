@@ -65,7 +65,7 @@ enum LogCommands {
         }
         // The lines of each channel are in order already.
         if channels.count > 1 { lines.sort { ($0.line.seconds, $0.line.number) < ($1.line.seconds, $1.line.number) } }
-        return CommandResult(lines.suffix(Int(count)).map { LogReport($0.line, in: $0.channel) })
+        return CommandResult(lines.suffix(Int(count)).map { LogReport($0.line, in: $0.channel, map: view.map) })
     }
 }
 
@@ -85,7 +85,7 @@ extension ClusterView {
     /// The newest `count` lines of level info or higher.
     func newestLines(_ count: Int) -> [LogReport] {
         clusterLog.filter { $0.level.rawValue >= LogLine.Level.info.rawValue }.suffix(count).map {
-            LogReport($0, in: .cluster)
+            LogReport($0, in: .cluster, map: map)
         }
     }
 }

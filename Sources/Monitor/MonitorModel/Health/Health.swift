@@ -61,6 +61,7 @@ extension ClusterView {
         checkSchedules(add)
         checkServices(add)
         checkFileSystems(add)
+        WebHealth.check(self, add)
         let mutes = records.mutes.filter { $0.covers(count: checks[$0.code]?.summary.count ?? 0, now: wallSeconds) }
         for mute in mutes { checks[mute.code]?.muted = true }
         let worst = checks.values.filter { $0.muted != true }.map(\.severity).max() ?? .ok

@@ -88,6 +88,9 @@ package enum HealthAdvice {
             "GATEWAY_DOWN": "start them; `nacre gateway rm NAME` forgets one that is gone for good",
             "NVME_NO_GATEWAY":
                 "start a gateway with --nvme-listen; `nacre nvme prune HOST` forgets disks that are gone",
+            "DASHBOARD_CERTIFICATE":
+                "`nacre dashboard enable` renews a generated one; give your own with --certificate and --private-key",
+            "WEBHOOK_FAILING": "`nacre webhook status` shows why; `nacre webhook set -i FILE` replaces the URL",
             "GATEWAY_REFUSED": "give them their new keys: `nacre auth get ENTITY -o KEYRING`",
             "HOST_TURN_SILENT":
                 "start its daemons; if its maintenance is over, `nacre turn end HOST` lets other hosts continue",

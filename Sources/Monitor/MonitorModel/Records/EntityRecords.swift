@@ -41,6 +41,7 @@ extension MapDraft {
         forgetFormerKey(of: name)
         setRecord(MonitorRecords.key(of: name), to: nil)
         forgetGateways(of: name)
+        removeDashboardUsers(of: name)
         setSubvolumeKey(name, to: nil)
     }
 }

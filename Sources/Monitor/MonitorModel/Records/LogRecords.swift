@@ -28,6 +28,11 @@ package struct LogLine: Hashable, Sendable {
     package var text: String
     /// The line's sequence number in its channel, once it is stored.
     package var number: UInt64 = 0
+    /// The user of the dashboard who has made the change.
+    package var user: String?
+    /// The pool and the namespace, if the line is about nothing else. A later pool of the same name has another ID.
+    package var pool: PoolID?
+    package var namespace: Name?
 
     package init(seconds: UInt64, monitor: String, level: Level, text: String, number: UInt64 = 0) {
         self.seconds = seconds
@@ -84,23 +89,34 @@ extension MonitorRecords {
 
 extension LogLine {
     fileprivate var encoded: Bytes {
-        Bytes.encoding { writer in
-            writer.versioned(1) { w in
+        // Only lines from level 11 on have the fields of version 2.
+        let version: UInt8 = user == nil && pool == nil ? 1 : 2
+        return Bytes.encoding { writer in
+            writer.versioned(version) { w in
                 w.writeU64(seconds)
                 w.writeString(monitor)
                 w.writeU8(level.rawValue)
                 w.writeString(text)
+                guard version >= 2 else { return }
+                w.writeOptional(user) { $0.writeString($1) }
+                w.writeOptional(pool) { $0.writeU64(UInt64(bitPattern: $1.rawValue)) }
+                w.writeOptional(namespace) { $0.writeName($1) }
             }
         }
     }
 
     fileprivate init(decoding bytes: Bytes, number: UInt64) throws(WireError) {
         var reader = ByteReader(bytes)
-        self = try reader.versioned("log line", supported: 1) { r, _ throws(WireError) in
-            LogLine(
+        self = try reader.versioned("log line", supported: 2) { r, version throws(WireError) in
+            var line = LogLine(
                 seconds: try r.readU64(), monitor: try r.readString(atMost: MonitorBounds.name),
                 level: Level(rawValue: try r.readU8()) ?? .info, text: try r.readString(atMost: MonitorBounds.record),
                 number: number)
+            guard version >= 2 else { return line }
+            line.user = try r.readOptional { r throws(WireError) in try r.readString(atMost: MonitorBounds.record) }
+            line.pool = try r.readOptional { r throws(WireError) in PoolID(Int64(bitPattern: try r.readU64())) }
+            line.namespace = try r.readOptional { r throws(WireError) in try r.readName(atMost: MonitorBounds.record) }
+            return line
         }
     }
 }

@@ -37,6 +37,9 @@ import Wire
 /// | `gateway/` + name | `GatewayRecord` |
 /// | `nvme-host/` + NQN | `NVMeHost` as JSON; from level 11 on |
 /// | `nvme-keys/` + NQN | its TLS keys as JSON; from level 11 on |
+/// | `dashboard` | `DashboardStatus` as JSON; from level 11 on |
+/// | `dashboard-user/` + name | `DashboardUser` as JSON; from level 11 on |
+/// | `webhook` | `WebhookRecord` as JSON; from level 11 on |
 /// | `key/` + name | a value of `config-key set` |
 /// | `time/` + what | when OSDs went up or down last, or in or out, in seconds since 1970 |
 /// | `log/` + channel | how many lines it has had |

@@ -1,0 +1,126 @@
+import ArgumentParser
+import Glibc
+import Wire
+
+/// `webhook …`. The URL is a secret: it arrives in the input file, and no command returns it.
+enum WebhookCommands {
+    static let all: [any ClusterCommand.Type] = [Change.self, Test.self, Status.self, Remove.self]
+
+    struct Change: ClusterCommand {
+        static let entry = CommandEntry(
+            "webhook set", "Send changes of health, and the loss of the quorum, to a URL.",
+            discussion: "The URL is a secret, so it is read from a file. The first message has the current health.",
+            .change(change))
+        @Option(help: "json, slack, discord or ntfy. Default: what the URL's host suggests, or else json.")
+        var type: String?
+        static var inputKind: String? { "a file with the URL" }
+        var arguments: [String: String] { type.map { ["type": $0] } ?? [:] }
+    }
+
+    static func change(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        try draft.require(.webhook)
+        let url = try WebhookURL(arguments.input), name = arguments.optional("type") ?? url.likelyKind.rawValue
+        guard let kind = WebhookRecord.Kind(rawValue: name) else {
+            throw CommandFailure(EINVAL, "there is no type '\(Text.short(name))': give json, slack, discord or ntfy")
+        }
+        return try start(url.text, kind, &draft)
+    }
+
+    struct Test: ClusterCommand {
+        static let entry = CommandEntry("webhook test", "Send the current health to the webhook.", .change(test))
+    }
+
+    static func test(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let webhook = try existingWebhook(draft.records)
+        return try start(webhook.url, webhook.kind, &draft)
+    }
+
+    struct Status: ClusterCommand {
+        typealias Reply = WebhookReport
+        static let entry = CommandEntry("webhook status", "Show whether the last message has arrived.", .read(status))
+    }
+
+    static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let webhook = try existingWebhook(view.records)
+        return CommandResult(
+            WebhookReport(
+                host: try WebhookURL(Bytes(webhook.url)).host, type: webhook.kind,
+                delivered: webhook.deliveryTime.map(Text.time), failure: webhook.failure))
+    }
+
+    struct Remove: ClusterCommand {
+        static let entry = CommandEntry("webhook rm", "Stop sending messages, and forget the URL.", .change(remove))
+    }
+
+    static func remove(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        guard draft.records.webhook != nil else { return CommandResult("there is no webhook") }
+        draft.setRecord(WebhookRecord.key, to: nil)
+        return CommandResult("removed the webhook")
+    }
+
+    /// Nothing has been delivered to a new record, so the leader sends a message at once.
+    private static func start(
+        _ url: String, _ kind: WebhookRecord.Kind, _ draft: inout MapDraft
+    ) throws(CommandFailure) -> CommandResult {
+        try draft.store(WebhookRecord(url: url, kind: kind, epoch: draft.epoch), at: WebhookRecord.key)
+        return CommandResult("sending a message of type \(kind): `nacre webhook status` shows the result")
+    }
+
+    private static func existingWebhook(_ records: MonitorRecords) throws(CommandFailure) -> WebhookRecord {
+        guard let webhook = records.webhook else {
+            throw CommandFailure(ENOENT, "there is no webhook: give its URL to `nacre webhook set -i FILE`")
+        }
+        return webhook
+    }
+}
+
+/// A webhook without its secret.
+struct WebhookReport: ReadableReport {
+    var host: String
+    var type: WebhookRecord.Kind
+    /// When the last message arrived, in ISO 8601.
+    var delivered: String?
+    /// Why a later call has failed.
+    var failure: String?
+
+    var text: String {
+        "host: \(host)\ntype: \(type)\ndelivered: \(delivered ?? "nothing yet")\n"
+            + (failure.map { "failure: \($0)\n" } ?? "")
+    }
+}
+
+/// A URL of HTTP or HTTPS. Errors do not quote it.
+private struct WebhookURL {
+    let text: String
+    let host: String
+
+    init(_ file: Bytes) throws(CommandFailure) {
+        guard (1...MonitorBounds.webhookURL).contains(file.count) else {
+            throw CommandFailure(
+                EINVAL,
+                "give a URL of at most \(MonitorBounds.webhookURL) bytes with -i FILE, or with -i - on standard input")
+        }
+        let pattern = #/\s*(https?://(?:[^\s/?#@]*@)?([\w.-]+|\[[0-9A-Fa-f:.]+\])(?::(\d+))?(?:[/?][!-~]*)?)\s*/#
+        guard let (_, url, host, port) = String(file).wholeMatch(of: pattern)?.output,
+            url.utf8.allSatisfy({ (0x21..<0x7f).contains($0) }), port.map({ UInt16($0) ?? 0 }) != 0
+        else {
+            throw CommandFailure(
+                EINVAL, "the input is not one URL: give one in ASCII, such as https://ntfy.example.org/topic")
+        }
+        (text, self.host) = (String(url), host.lowercased())
+    }
+
+    var likelyKind: WebhookRecord.Kind {
+        switch host {
+        case "hooks.slack.com", "chat.googleapis.com": .slack
+        case "discord.com", "discordapp.com": .discord
+        default: host.hasPrefix("ntfy.") ? .ntfy : .json
+        }
+    }
+}
