@@ -4,6 +4,7 @@ import CommandSupport
 import Glibc
 import MonitorModel
 import NIOCore
+import RADOS
 import Reports
 import SecureTransport
 
@@ -15,7 +16,8 @@ struct CertificateOptions: ParsableArguments {
     var privateKey: String?
     @Option(
         help: ArgumentHelp(
-            "Generate a certificate for this name, and for the monitors' addresses. May be repeated.", valueName: "name"))
+            "Generate a certificate for this name, and for the monitors' addresses. May be repeated.", valueName: "name"
+        ))
     var hostname: [String] = []
 
     private static let maxNames = 32

@@ -24,7 +24,7 @@ struct DashboardAdministration {
         }
         report.certificate = DashboardReport.CertificateSummary(certificate)
         let poller = Poller(every: .milliseconds(100), timeout: .seconds(waiting ? 15 : 0))
-        report.servers = try await hosts.concurrentMap(limit: 16) { host in
+        report.servers = await hosts.concurrentMap(width: 16) { host in
             let endpoint = Endpoint(host: host, port: settings.port)
             var answers = await TLSProbe.finds(certificate, at: endpoint)
             while answers != status.isEnabled, await poller.next() {

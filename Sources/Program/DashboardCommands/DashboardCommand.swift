@@ -26,7 +26,8 @@ package struct DashboardCommand: AsyncParsableCommand {
 
         @Option(help: "The TCP port. Default: \(standardPort).")
         var port: Int?
-        @Option(help: ArgumentHelp("Listen at the monitor's address (default), or at all of its host.", valueName: "scope"))
+        @Option(
+            help: ArgumentHelp("Listen at the monitor's address (default), or at all of its host.", valueName: "scope"))
         var listen: Scope?
         @OptionGroup var certificateOptions: CertificateOptions
         @OptionGroup var clientOptions: ClientOptions
@@ -59,7 +60,8 @@ package struct DashboardCommand: AsyncParsableCommand {
 
     struct Disable: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "disable", abstract: "Stop the dashboard, with its sessions and jobs. Users and settings stay.")
+            commandName: "disable", abstract: "Stop the dashboard, with its sessions and jobs. Users and settings stay."
+        )
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {

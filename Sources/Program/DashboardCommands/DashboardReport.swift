@@ -1,4 +1,5 @@
 import ClusterMap
+import RADOS
 import Reports
 import S3Wire
 import SecureTransport

@@ -7,6 +7,7 @@ import Monitor
 import MonitorModel
 import NIOCore
 import PageFiles
+import RADOS
 import SecureTransport
 import Tasks
 
@@ -51,7 +52,11 @@ private struct DashboardService {
         if server?.endpoint != endpoint { await server.take()?.stop() }
         do {
             let configuration = try configuration(settings.certificate)
-            if let server { server.use(configuration) } else { server = try await WebServer(at: endpoint, configuration) }
+            if let server {
+                server.use(configuration)
+            } else {
+                server = try await WebServer(at: endpoint, configuration)
+            }
             logger.notice("the dashboard is at https://\(endpoint)")
             (applied, lastProblem) = (settings, nil)
         } catch {

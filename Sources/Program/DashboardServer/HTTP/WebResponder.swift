@@ -8,7 +8,8 @@ package struct WebResponder: Sendable {
     private let site: @Sendable (WebRequest) async -> WebResponse
 
     package init(
-        _ requestGuard: RequestGuard, securityPolicy: String, site: @escaping @Sendable (WebRequest) async -> WebResponse
+        _ requestGuard: RequestGuard, securityPolicy: String,
+        site: @escaping @Sendable (WebRequest) async -> WebResponse
     ) {
         (self.requestGuard, self.site) = (requestGuard, site)
         // No HSTS: it would apply to all ports of the host, also to those of S3 and the metrics.
