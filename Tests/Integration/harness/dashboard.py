@@ -1,0 +1,109 @@
+"""The dashboard of a cluster, and clients of its API."""
+
+import contextlib
+import dataclasses
+import functools
+import http.client
+import json
+import ssl
+import urllib.parse
+
+from .processes import TIMEOUT, wait_until
+
+PASSWORD = "correct horse"
+
+
+@dataclasses.dataclass
+class Response:
+    status: int
+    headers: http.client.HTTPMessage
+    body: bytes
+
+    @property
+    def json(self):
+        return json.loads(self.body)
+
+
+class Client:
+    """Opens a connection for each request, and verifies the certificate. `source` is its own address."""
+
+    def __init__(self, dashboard, token=None, source=""):
+        self.dashboard, self.token, self.source = dashboard, token, source
+
+    def connect(self):
+        context = ssl.create_default_context(cafile=self.dashboard.certificate)
+        return http.client.HTTPSConnection(
+            self.dashboard.host, self.dashboard.port, timeout=TIMEOUT, context=context, source_address=(self.source, 0)
+        )
+
+    def request(self, method, path, body=None, headers=None):
+        """A body other than bytes is sent as JSON."""
+        standard = {"Authorization": f"Bearer {self.token}"} if self.token else {}
+        if body is not None:
+            standard["Content-Type"] = "application/json"
+            body = body if isinstance(body, bytes) else json.dumps(body).encode()
+        with contextlib.closing(self.connect()) as connection:
+            connection.request(method, path, body, standard | (headers or {}))
+            response = connection.getresponse()
+            return Response(response.status, response.headers, response.read())
+
+    def get(self, path, /, **query):
+        """Requires success, and returns the JSON."""
+        response = self.request("GET", f"{path}?{urllib.parse.urlencode(query)}" if query else path)
+        assert response.status == 200, response.body
+        return response.json
+
+    def attempt_login(self, name, password=PASSWORD):
+        return self.request("POST", "/api/session", {"name": name, "password": password})
+
+
+class Dashboard:
+    """Enables keys and the dashboard, at a free port of loopback. The user `admin` has all rights."""
+
+    def __init__(self, cluster):
+        cluster.enable_auth()
+        self.cluster, self.command = cluster, cluster.nacre.extended("dashboard")
+        self.host, port = cluster.workspace.address().rsplit(":", 1)
+        self.port = int(port)
+        self.certificate = cluster.path / "dashboard.pem"
+        self.anonymous = Client(self)
+        self.set_password("admin")
+        self.enable("--port", self.port)
+
+    @property
+    def url(self):
+        return f"https://{self.host}:{self.port}"
+
+    @functools.cached_property
+    def admin(self):
+        return self.login("admin")
+
+    def enable(self, *options):
+        report = self.command.json("enable", *options)
+        self.certificate.write_text(self.command("certificate"))
+        return report
+
+    def set_password(self, name, *entity, password=PASSWORD):
+        file = self.cluster.path / "password"
+        file.write_text(password + "\n")
+        self.command("user", "set", name, *entity, "-i", file)
+
+    def add_user(self, name, **capabilities):
+        """Creates the key client.NAME with capabilities such as `mon="allow r"`, and logs in."""
+        words = [word for service, grants in capabilities.items() if grants for word in (service, grants)]
+        self.cluster.nacre("auth", "get-or-create", f"client.{name}", *words)
+        self.set_password(name)
+        return self.login(name)
+
+    def is_listening(self):
+        try:
+            return self.anonymous.request("GET", "/").status == 200
+        except OSError:
+            return False
+
+    def login(self, name, password=PASSWORD):
+        """Also waits for a monitor that has just started."""
+        wait_until("the dashboard listens", self.is_listening)
+        response = self.anonymous.attempt_login(name, password)
+        assert response.status == 200, response.body
+        return Client(self, response.json["token"])
