@@ -14,7 +14,7 @@ package enum CommandTree {
         PlacementGroupCommand.self,
         CrushToolCommand.self,
         AuthCommand.self, SettingsCommand.self, LogCommand.self, WatchCommand.self, ImageCommandTree.slow,
-        TopCommand.self,
+        TopCommand.self, MonitorCommandGroup<WebhookCommandGroup>.self,
     ]
 
     /// The commands that are listed last.

@@ -115,15 +115,23 @@ extension RunningDaemon {
         }
         configuration.logger = DaemonLog.logger("mon.\(configuration.name)")
         configuration.inspectPool = { await PoolDeletion.refusal(to: $0, monitors: $1, key: $2) }
+        configuration.callWebhook = FurtherServices.callWebhook
         let monitor = MonitorDaemon(configuration)
         do {
             let serving = try await monitor.start()
             CrashReporter.setMonitors([serving.endpoint]) { await monitor.clientKey() }
+            let dashboard = Task { [directory = configuration.directory] in
+                await FurtherServices.runDashboard(beside: monitor, at: serving.endpoint, directory: directory)
+            }
             let daemon = RunningDaemon(
                 ready: "mon \(serving.endpoint)",
                 failed: { await monitor.ended().map { CommandError(errno: $0.errno, $0.description) } },
                 metrics: MetricsSource(monitor, at: serving.endpoint),
-                stop: { await monitor.stop() })
+                stop: {
+                    dashboard.cancel()
+                    await dashboard.value
+                    await monitor.stop()
+                })
             return (daemon, serving)
         } catch let error as MonitorError {
             throw CommandError(errno: error.errno, error.description)

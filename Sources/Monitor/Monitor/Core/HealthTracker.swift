@@ -6,7 +6,8 @@ import Wire
 struct HealthTracker {
     /// Lines that wait for the next epoch. After a while, they get an epoch of their own.
     private(set) var lines: [LogLine] = []
-    private var previousChecks: [String: HealthReport.Check]?
+    /// The result of the last check.
+    private(set) var latest: HealthReport?
     private var lastCheck: UInt64?
     private var isRunning = false
     private var oldestLineTime: UInt64?
@@ -39,8 +40,8 @@ struct HealthTracker {
     /// findings are not new.
     mutating func update(to health: HealthReport) -> [(level: LogLine.Level, text: String)] {
         let now = health.checks.filter { $0.value.severity > .ok }
-        defer { previousChecks = now }
-        guard let previousChecks else { return [] }
+        defer { latest = health }
+        guard let previousChecks = latest?.checks.filter({ $0.value.severity > .ok }) else { return [] }
         var output: [(LogLine.Level, String)] = []
         for (code, check) in now.sorted(by: { $0.key < $1.key }) {
             let level: LogLine.Level = check.severity == .error ? .error : .warning
@@ -123,25 +124,13 @@ extension MonitorCore {
         if usage.recordSample(view), map.supports(.usageHistory) { submitChange(.usage) }
     }
 
-    /// Writes a command to the audit log. Secrets are never logged.
+    /// Writes a command to the audit log.
     func audit(_ request: CommandRequest, by id: SessionID, _ reply: CommandReply, _ draft: inout MapDraft) {
-        let command = CommandTable.fullCommand(request.words)
-        // Changes that programs make automatically are not logged.
-        guard !command.hasPrefix("osd pool selfmanaged-snap "), !Self.isReport(request),
-            let peer = sessions[id]?.peer
-        else { return }
-        let hasKey = command.hasPrefix("auth ") || command == "osd new"
-        let hasValue = command.hasPrefix("config-key ")
-        let arguments = request.arguments.sorted { $0.key < $1.key }
-            .filter {
-                !(hasKey && $0.key == "key") && !(hasValue && $0.key == "val") && $0.key != CommandArguments.formatName
-                    && !$0.value.isEmpty
-            }
-            .map { " \(Text.short($0.key))=\(Text.short($0.value))" }.joined()
-        let entity = peer.authenticatedPeer.map { " entity='\($0.entity)'" } ?? ""
-        let output = reply.message.isEmpty ? "finished" : Text.short(reply.message)
-        draft.log(
-            makeLogLine("from='\(Text.short(peer.name))'\(entity) cmd='\(command)\(arguments)': \(output)", .info),
-            in: .audit)
+        guard !Self.isReport(request), let command = AuditedCommand(request), let peer = sessions[id]?.peer else {
+            return
+        }
+        var line = makeLogLine(command.text(by: peer, reply), .info)
+        line.pool = command.pool(in: draft.map)
+        draft.log(line, in: .audit)
     }
 }

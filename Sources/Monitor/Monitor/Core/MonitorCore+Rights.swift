@@ -24,8 +24,9 @@ extension MonitorCore {
         if command == NVMeRequest.keys, records.mayServeNVMe(authenticatedPeer.entity) { return nil }
         var rights: MonitorRights = .read
         if case .change = function, !Self.isReport(request) { rights.insert(.write) }
-        // These commands show keys, which give access to everything, including encrypted disks.
-        if ["auth ", "config-key ", "disk key ", "nvme key "].contains(where: command.hasPrefix)
+        // These commands show or set secrets. Keys give access to everything, including encrypted disks.
+        if ["auth ", "config-key ", "disk key ", "nvme key ", "dashboard ", "webhook "].contains(
+            where: command.hasPrefix)
             || HostKeys.commands.contains(command)
         {
             rights.insert(.execute)

@@ -115,6 +115,8 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         case metadataServers
         /// One room serves alone, or the other one has caught up.
         case survivingRoom
+        /// A call of the webhook has ended.
+        case webhook(WebhookRecord)
         case command(CommandRequest, SessionID, SessionTable.CommandKey)
     }
 
@@ -537,6 +539,9 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             return true
         case .survivingRoom:
             if draft.map.flags.contains(.stretched) { draft.setSurvivingRoom(RoomArbiter.survivor(view)) }
+            return true
+        case .webhook(let webhook):
+            draft.update(webhook)
             return true
         case .hasNewKey(let name):
             draft.forgetFormerKey(of: name)

@@ -28,6 +28,9 @@ package protocol MonitorProcess: AnyObject {
     /// the order of the calls, and so do the callbacks.
     func write(_ write: MonitorWrite, then stored: @escaping () -> Void)
 
+    /// Sends a request. Calls back later, with the reason if it has failed.
+    func callWebhook(_ request: WebhookRequest, then done: @escaping (_ failure: String?) -> Void)
+
     /// Called with epochs that are committed and on this monitor's disk.
     func decided(_ entries: [MapLogEntry])
     /// Stops the monitor. The process exits with this reason, and stores and sends nothing more.
@@ -41,4 +44,5 @@ extension MonitorProcess {
     package var diskFree: UInt8? { nil }
     package var poolInspector: PoolInspector? { nil }
     package func decided(_ entries: [MapLogEntry]) {}
+    package func callWebhook(_ request: WebhookRequest, then done: @escaping (String?) -> Void) {}
 }

@@ -43,6 +43,8 @@ package final class QuorumMonitor {
     /// Sessions that have sent invalid input. This is logged once per session.
     private var sessionsWithBadInput: Set<SessionID> = []
     private var proposed: MapLogEntry?
+    private var notifier: WebhookNotifier?
+    private var nextWebhookCheck: UInt64 = 0
     private let log: MapLog
     private let times: MonitorTimes
     private unowned let process: any MonitorProcess
@@ -106,6 +108,7 @@ package final class QuorumMonitor {
         // A monitor that is cut off hears no OSD, and must not mark them all down.
         if isServing { core?.tick() }
         refuseWithoutQuorum()
+        notifyWebhook()
     }
 
     /// Proposes the waiting epoch, and connects clients to the monitor that leads.
@@ -316,6 +319,39 @@ package final class QuorumMonitor {
         clients.recordDropConfirmation(from: peerSession)
         forgetClients(of: peerSession)
         if clients.route == .leader(peerSession) { switchRoute(to: .nowhere) }
+    }
+}
+
+// MARK: - The dashboard and the webhook
+
+extension QuorumMonitor {
+    package var dashboardState: DashboardState {
+        DashboardState(records, identity: identity, voters: map.monitors.map(\.endpoint), outage: outage)
+    }
+
+    private func notifyWebhook() {
+        let now = process.nowMilliseconds
+        guard now >= nextWebhookCheck else { return }
+        nextWebhookCheck = now + 1000
+        guard let webhook = records.webhook else { return notifier = nil }
+        if notifier?.webhook.epoch != webhook.epoch { notifier = WebhookNotifier(webhook) }
+        guard let request = notifier?.tick(observation(for: webhook), now: now) else { return }
+        process.callWebhook(request) { [weak self] failure in
+            guard let self, notifier?.webhook.epoch == webhook.epoch else { return }
+            if let failure { process.logNotice("a call of the webhook has failed, and will be repeated: \(failure)") }
+            let result = notifier?.finishCall(failure: failure, now: nowMilliseconds, wallSeconds: wallSeconds)
+            if let result { core?.submitChange(.webhook(result)) }
+        }
+    }
+
+    private func observation(for webhook: WebhookRecord) -> WebhookNotifier.Observation {
+        let missing = quorum.missing?.monitors ?? []
+        let reporter = map.monitors.first { !missing.contains($0) }?.name ?? identity.name
+        let origin = WebhookMessage.Origin(
+            cluster: records.value(.clusterName) ?? "\(map.cluster)", monitor: identity.name, time: wallSeconds)
+        return WebhookNotifier.Observation(
+            stored: webhook, origin: origin, health: outage == nil ? core?.health.latest : nil,
+            outage: reporter == identity.name ? outage : nil, isServing: isServing)
     }
 }
 

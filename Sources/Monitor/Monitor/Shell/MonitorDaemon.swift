@@ -35,6 +35,8 @@ package struct MonitorConfiguration: Sendable {
     /// Returns why a pool must not be deleted. It runs as a client of these monitors with this key; see
     /// `PoolInspector`.
     package var inspectPool: (@Sendable (Name, [Endpoint], Keyring.Entry?) async -> CommandFailure?)?
+    /// Sends a request, and returns the reason if it has failed. It must return when its task is cancelled.
+    package var callWebhook: (@Sendable (WebhookRequest) async -> String?)?
 
     /// The configuration of a monitor in `directory`, named `a` by default.
     package init(
@@ -145,6 +147,12 @@ package final class MonitorDaemon: Sendable {
     package func clientKey() async -> Keyring.Entry? {
         let running = running
         return (try? await group.next().submit { running.value?.shell.clientKey }.get()) ?? nil
+    }
+
+    /// Nil before the monitor serves.
+    package func dashboardState() async -> DashboardState? {
+        let running = running
+        return (try? await group.next().submit { running.value?.shell.dashboardState }.get()) ?? nil
     }
 
     /// Waits until the monitor cannot continue, and returns the reason; nil when it was stopped.

@@ -36,6 +36,8 @@ final class MonitorShell {
     private var lastRefusal = ""
     /// This monitor's key, as stored in the key file.
     private var keptKey: Bytes?
+    private var webhookCall: Task<Void, Never>?
+    private var webhookCallsEnded: EventLoopFuture<Void>?
     private var isStopped = false
 
     init(
@@ -100,13 +102,16 @@ final class MonitorShell {
 
     var clientKey: Keyring.Entry? { monitor?.records.keyOfAnyOSD }
 
+    var dashboardState: DashboardState? { monitor?.dashboardState }
+
     /// Ends all sessions. Changes that were proposed but not stored have not been announced to anyone.
     func stop() -> EventLoopFuture<Void> {
         guard !isStopped else { return disk?.waitForPendingWrites() ?? loop.makeSucceededVoidFuture() }
         isStopped = true
         ticks?.cancel()
+        webhookCall?.cancel()
         ceph?.close()
-        let ended = [messenger?.shutdown(), disk?.waitForPendingWrites()].compactMap { $0 }
+        let ended = [messenger?.shutdown(), disk?.waitForPendingWrites(), webhookCallsEnded].compactMap { $0 }
         return EventLoopFuture.andAllComplete(ended, on: loop).assumeIsolated().map { [self] in
             // These retain the shell and the store, which another daemon may open next.
             (ceph, monitor, authenticator, disk, writeCallbacks) = (nil, nil, nil, nil, [])
@@ -189,6 +194,22 @@ extension MonitorShell: MonitorProcess {
                 messenger?.requestTurnEnd()
             }
         }
+    }
+
+    func callWebhook(_ request: WebhookRequest, then done: @escaping (String?) -> Void) {
+        guard !isStopped, let call = configuration.callWebhook else { return }
+        // A call that still runs goes to a webhook that has been replaced.
+        webhookCall?.cancel()
+        let result = loop.makePromise(of: String?.self)
+        webhookCall = result.completeWithTask { [previous = webhookCall] in
+            await previous?.value
+            return await call(request)
+        }
+        webhookCallsEnded = result.futureResult.assumeIsolated().map { [weak self] failure in
+            guard let self, !isStopped else { return }
+            done(failure)
+            messenger?.requestTurnEnd()
+        }.nonisolated()
     }
 
     var diskFree: UInt8? {

@@ -69,6 +69,9 @@ enum AccessCommands {
                 "\(address) can be reached from other hosts, which needs authentication: only a cluster whose daemons all listen at "
                     + "loopback addresses can do without")
         }
+        guard !draft.records.dashboard.isEnabled else {
+            throw CommandFailure(EBUSY, "the dashboard needs authentication: run `nacre dashboard disable` first")
+        }
         if draft.records.requiresAuth { draft.setRecord(MonitorRecords.required, to: nil) }
         if draft.records.serviceKeys != nil { draft.setRecord(MonitorRecords.serviceKeys, to: nil) }
         return CommandResult("authentication is disabled")

@@ -80,7 +80,7 @@ package enum ClusterCommands {
             BalancerCommands.Mode.self,
             CephDaemonReports.Nodes.self, CephDaemonReports.WholeReport.self, CephDaemonReports.Version.self,
         ] + FileSystemCommands.all + FileSystemReports.all + SubvolumeCommands.all + SubvolumeKeyCommands.all
-        + StretchCommands.all + NVMeCommands.all + ofScripts
+        + StretchCommands.all + NVMeCommands.all + WebhookCommands.all + ofScripts
 
     /// Commands that only scripts for Ceph use.
     private static let ofScripts: [any ClusterCommand.Type] = [
@@ -152,6 +152,13 @@ package enum ClusterCommands {
         NVMeRequest.keys: .read(NVMeKeyCommands.fetch),
         NVMeRequest.admit: .change(NVMeCommands.admit),
         NVMeRequest.forget: .change(NVMeCommands.forget),
+        "dashboard enable": .change(DashboardCommands.enable),
+        "dashboard disable": .change(DashboardCommands.disable),
+        "dashboard get": .read(DashboardCommands.get),
+        "dashboard user set": .change(DashboardCommands.setUser),
+        "dashboard user rm": .change(DashboardCommands.removeUser),
+        "dashboard user ls": .read(DashboardCommands.listUsers),
+        "dashboard audit": .change(DashboardCommands.audit),
         "turn take": .change(MaintenanceLockCommands.acquireLock),
         "osd balance": .change(UpmapCommands.balance),
         "auth prepare": .change(AccessCommands.prepareAuthentication),

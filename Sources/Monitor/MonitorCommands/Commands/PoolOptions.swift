@@ -178,4 +178,11 @@ extension MapDraft {
         throw CommandFailure(
             ENOSPC, "the monitors keep \(MonitorBounds.records) values, which is the limit: remove some")
     }
+
+    /// Stores a record as JSON. An equal one needs no epoch.
+    mutating func store(_ record: some Report, at key: Bytes) throws(CommandFailure) {
+        try requireRoomForRecord(for: key, "")
+        let value = record.json()
+        if records[key] != value { setRecord(key, to: value) }
+    }
 }

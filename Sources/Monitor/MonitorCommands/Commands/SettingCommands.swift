@@ -191,9 +191,9 @@ enum SettingCommands {
     static func history(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let count = try arguments.number("num", in: 1...Int(MonitorBounds.logLines)) ?? 10
         let lines = view.records.log(.audit).filter {
-            $0.text.contains(" cmd='config set ") || $0.text.contains(" cmd='config rm ")
+            $0.user == nil && ($0.text.contains(" cmd='config set ") || $0.text.contains(" cmd='config rm "))
         }
-        return CommandResult(lines.reversed().prefix(count).map { LogReport($0, in: .audit) })
+        return CommandResult(lines.reversed().prefix(count).map { LogReport($0, in: .audit, map: view.map) })
     }
 
     struct List: ClusterCommand {

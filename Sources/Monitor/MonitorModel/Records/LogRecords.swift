@@ -99,7 +99,7 @@ extension LogLine {
                 w.writeString(text)
                 guard version >= 2 else { return }
                 w.writeOptional(user) { $0.writeString($1) }
-                w.writeOptional(pool) { $0.writeU64(UInt64(bitPattern: $1.rawValue)) }
+                w.writeOptional(pool) { $0.writeI64($1.rawValue) }
                 w.writeOptional(namespace) { $0.writeName($1) }
             }
         }
@@ -114,7 +114,7 @@ extension LogLine {
                 number: number)
             guard version >= 2 else { return line }
             line.user = try r.readOptional { r throws(WireError) in try r.readString(atMost: MonitorBounds.record) }
-            line.pool = try r.readOptional { r throws(WireError) in PoolID(Int64(bitPattern: try r.readU64())) }
+            line.pool = try r.readOptional { r throws(WireError) in PoolID(try r.readI64()) }
             line.namespace = try r.readOptional { r throws(WireError) in try r.readName(atMost: MonitorBounds.record) }
             return line
         }

@@ -36,7 +36,9 @@ package struct WebhookRecord: Report, Hashable, Sendable {
     package var failures = 0
     package var failure: String?
 
-    package init(url: String, kind: Kind, epoch: Epoch) { (self.url, self.kind, self.epoch) = (url, kind, epoch.rawValue) }
+    package init(url: String, kind: Kind, epoch: Epoch) {
+        (self.url, self.kind, self.epoch) = (url, kind, epoch.rawValue)
+    }
 }
 
 extension MonitorRecords {

@@ -1,6 +1,7 @@
 import ClusterMap
 import CommandSupport
 import Logging
+import Monitor
 import RADOS
 import Wire
 
@@ -14,6 +15,8 @@ extension FurtherServices {
     static func startMetadataServer(
         _ configuration: MetadataServerConfiguration, monitors: [Endpoint], key: KeySource, _ logger: Logger
     ) async throws(CommandError) -> @Sendable () async -> Void { throw missing("file systems") }
+
+    static func callWebhook(_ request: WebhookRequest) async -> String? { missing("webhooks").description }
 
     static func runBackups(on cluster: Cluster, name: String, _ logger: Logger) async {
         logger.error("this host runs no backups: \(missing("backups").description)")
