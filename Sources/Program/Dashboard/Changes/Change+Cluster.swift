@@ -1,14 +1,17 @@
+import ClusterMap
 import CommandSupport
 import Glibc
 import MonitorCommands
 import Reports
 
 extension Change {
+    private static let copies = Parameter("copies", "Copies", .integer(2...Int(MapLimits.poolSize)), help: "Default: 3, or 4 in stretch mode.")
+
     static let pools = [
         Change(
             "pool/create", "Create a pool", "A replicated pool for images.",
             command: "osd pool create {pool} --application=rbd --size={copies}",
-            [.pool, Parameter("copies", "Copies", .integer(2...8), help: "Default: 3, or 4 in stretch mode.").optional],
+            [.pool, copies.optional],
             needs: .command("osd pool create")),
         Change(
             "pool/quota", "Set a pool's quota", "At the limit, writes that need space fail.",
