@@ -11,7 +11,7 @@ package struct DashboardSite: Sendable {
     let cluster: ClusterAccess
     let jobs: JobRunner
 
-    /// Jobs are recorded in `directory`. `state` asks the monitor of this host.
+    /// `directory` and `state` are those of this host's monitor.
     package init(
         logins: Logins, directory: String, logger: Logger, state: @escaping @Sendable () async -> DashboardState?
     ) {

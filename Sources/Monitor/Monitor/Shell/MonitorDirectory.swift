@@ -157,8 +157,6 @@ final class MonitorDirectory {
             found.insert(name)
         }
         found.subtract([".", "..", "lock", "lost+found"])
-        // The dashboard keeps its files beside those of the monitor.
-        found = found.filter { !$0.hasPrefix("dashboard-") }
         if let foreign = found.subtracting(["maps", "creating"]).min() {
             throw MonitorError(
                 errno: ENOTEMPTY,

@@ -54,7 +54,8 @@ package struct Arguments: Sendable {
         return fields
     }
 
-    private static func fields(ofQuery query: String, _ parameters: [Parameter]) throws(WebError) -> [String: JSONValue] {
+    private static func fields(ofQuery query: String, _ parameters: [Parameter]) throws(WebError) -> [String: JSONValue]
+    {
         var fields: [String: JSONValue] = [:]
         for pair in query.split(atByte: "&") {
             let parts = pair.split(atByte: "=", maxSplits: 1, omittingEmptySubsequences: false)

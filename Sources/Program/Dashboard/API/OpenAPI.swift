@@ -23,7 +23,8 @@ package enum OpenAPI {
     package static let document: Bytes = {
         var paths: JSONFields = [:]
         for path in Route.all.map(\.path) {
-            paths[path] = JSONFields(Route.all.filter { $0.path == path }.map { ($0.method.lowercased(), operation($0)) })
+            paths[path] = JSONFields(
+                Route.all.filter { $0.path == path }.map { ($0.method.lowercased(), operation($0)) })
         }
         let components: JSONFields = [
             "securitySchemes": ["session": ["type": "http", "scheme": "bearer"] as JSONFields] as JSONFields,
@@ -37,7 +38,9 @@ package enum OpenAPI {
     }()
 
     private static func operation(_ route: Route) -> JSONFields {
-        var operation: JSONFields = ["operationId": route.id, "summary": route.summary, "description": route.description]
+        var operation: JSONFields = [
+            "operationId": route.id, "summary": route.summary, "description": route.description,
+        ]
         if case .anonymous = route.handler { operation["security"] = [JSONFields]() }
         if route.method == "POST" {
             let schema: JSONFields = [
@@ -51,7 +54,9 @@ package enum OpenAPI {
             }
         }
         var responses: JSONFields = [:]
-        for (status, meaning) in route.statuses.sorted(by: <) { responses["\(status)"] = response(meaning, route.reply) }
+        for (status, meaning) in route.statuses.sorted(by: <) {
+            responses["\(status)"] = response(meaning, route.reply)
+        }
         for (status, _) in errors { responses[status] = ["$ref": "#/components/responses/\(status)"] as JSONFields }
         return operation.with(["responses": responses])
     }

@@ -52,7 +52,8 @@ extension Route {
     }
 
     private static func preview(_ change: Change) -> Route {
-        .get("\(prefix)\(change.path)/preview", "Preview: \(change.summary)", change.parameters.map(\.optional)) { call in
+        .get("\(prefix)\(change.path)/preview", "Preview: \(change.summary)", change.parameters.map(\.optional)) {
+            call in
             try change.requireRights(of: call.session.key, call.arguments)
             return Preview(
                 command: change.commandLine(call.arguments),

@@ -5,7 +5,8 @@ import MonitorCommands
 import Reports
 
 extension Change {
-    private static let copies = Parameter("copies", "Copies", .integer(2...Int(MapLimits.poolSize)), help: "Default: 3, or 4 in stretch mode.")
+    private static let copies = Parameter(
+        "copies", "Copies", .integer(2...Int(MapLimits.poolSize)), help: "Default: 3, or 4 in stretch mode.")
 
     static let pools = [
         Change(
@@ -26,7 +27,9 @@ extension Change {
         Change(
             "osd/out", "Mark an OSD out", "Its data moves to other OSDs.", command: "osd out {id}", [.osd],
             needs: .command("osd out")),
-        Change("osd/in", "Mark an OSD in", "It stores data again.", command: "osd in {id}", [.osd], needs: .command("osd in")),
+        Change(
+            "osd/in", "Mark an OSD in", "It stores data again.", command: "osd in {id}", [.osd],
+            needs: .command("osd in")),
         Change(
             "maintenance/start", "Start maintenance", "The host's OSDs stay in while they are down, so no data moves.",
             command: "osd set-group noout {host}", [.host], needs: .command("osd set-group"), loss: lossOfStopping),
@@ -35,7 +38,8 @@ extension Change {
             command: "osd unset-group noout {host}", [.host], needs: .command("osd unset-group")),
         Change(
             "host/drain", "Drain a host", "All its data moves to other hosts, also if the job is interrupted.",
-            command: "host drain {host}", [.host], needs: .command("host drain"), confirming: .host, loss: lossOfDraining),
+            command: "host drain {host}", [.host], needs: .command("host drain"), confirming: .host,
+            loss: lossOfDraining),
         Change(
             "host/undrain", "Undo a drain", "The host stores data again.", command: "host drain {host} --undo", [.host],
             needs: .command("host drain")),

@@ -1,7 +1,8 @@
 import Authentication
 
 extension Change {
-    private static let image = Parameter("image", "Image", .text(.name), help: "Default: all images of the pool.").optional
+    private static let image = Parameter("image", "Image", .text(.name), help: "Default: all images of the pool.")
+        .optional
     private static let group = Parameter("group", "Group", .text(.name), help: "Instead of an image.").optional
     private static let interval = Parameter("interval", "Every", .text(.duration), help: "Such as 30m, 12h, 1d or 1w.")
     private static let start = Parameter("start", "At", .text(.timeOfDay), help: "One of the times, in UTC.").optional

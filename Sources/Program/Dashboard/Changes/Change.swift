@@ -96,7 +96,9 @@ package struct Change: Sendable {
 
     /// Throws 409 unless the user has typed the name.
     package func requireConfirmation(_ arguments: Arguments) throws(WebError) {
-        guard let name = nameToConfirm(arguments), name != Name(arguments.required(Self.confirmation.name)) else { return }
+        guard let name = nameToConfirm(arguments), name != Name(arguments.required(Self.confirmation.name)) else {
+            return
+        }
         throw WebError(409, "nothing was changed: confirm with the name '\(name)'")
     }
 }

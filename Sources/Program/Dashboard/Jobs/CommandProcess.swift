@@ -30,9 +30,12 @@ final class CommandProcess: Sendable {
 
     init(_ words: [String], as key: Keyring.Entry, at monitors: [Endpoint]) throws(CommandError) {
         let connection = [
-            "--mon=" + monitors.map { "\($0)" }.joined(separator: ","), "--name=\(key.name)", "--keyfile=/proc/self/fd/0",
+            "--mon=" + monitors.map { "\($0)" }.joined(separator: ","), "--name=\(key.name)",
+            "--keyfile=/proc/self/fd/0",
         ]
-        let variables = Self.inheritedVariables.compactMap { name in getenv(name).map { "\(name)=\(String(cString: $0))" } }
+        let variables = Self.inheritedVariables.compactMap { name in
+            getenv(name).map { "\(name)=\(String(cString: $0))" }
+        }
         let arguments = Self.cStrings(["nacre"] + words + connection)
         let environment = Self.cStrings(variables + ["LIBDISPATCH_LOG=NO"])
         defer { for string in arguments + environment { free(string) } }
@@ -80,5 +83,7 @@ final class CommandProcess: Sendable {
         sink.finish()
     }
 
-    private static func cStrings(_ strings: [String]) -> [UnsafeMutablePointer<CChar>?] { strings.map { strdup($0) } + [nil] }
+    private static func cStrings(_ strings: [String]) -> [UnsafeMutablePointer<CChar>?] {
+        strings.map { strdup($0) } + [nil]
+    }
 }

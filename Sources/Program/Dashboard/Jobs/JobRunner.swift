@@ -31,7 +31,8 @@ actor JobRunner {
     private static let interruptionTime: Duration = .seconds(CommandProcess.graceSeconds + 2)
 
     init(directory: String, cluster: ClusterAccess, logger: Logger) {
-        let path = "\(directory)/dashboard-jobs.json"
+        // A monitor refuses to start with an unknown file at the top of its directory.
+        let path = "\(directory)/maps/jobs.json"
         var stored: [Job] = []
         do { stored = try [Job](json: LocalFile.read(path, atMost: 16 << 20, what: "a list of jobs")) } catch {
             if CommandError(error).errno != ENOENT { logger.warning("\(path) cannot be read: its jobs are forgotten") }
@@ -61,7 +62,8 @@ actor JobRunner {
             command: change.commandLine(call.arguments), outcome: "started")
         let job = Job(id: id, operation: change.id, start: entry, now: Self.now)
         try table.add(job)
-        runs[id] = Run(task: Task { await end(job, with: run(job, change.words(call.arguments), as: call.session.key)) })
+        runs[id] = Run(
+            task: Task { await end(job, with: run(job, change.words(call.arguments), as: call.session.key)) })
         return id
     }
 
@@ -135,7 +137,9 @@ actor JobRunner {
 
     private func save() async throws {
         try await withCheckedThrowingContinuation { [jobs = table.stored, path] continuation in
-            disk.async { continuation.resume(with: Result { try LocalFile.replace(jobs.json(), at: path, mode: 0o600) }) }
+            disk.async {
+                continuation.resume(with: Result { try LocalFile.replace(jobs.json(), at: path, mode: 0o600) })
+            }
         }
     }
 }

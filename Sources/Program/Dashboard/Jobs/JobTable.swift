@@ -55,7 +55,9 @@ package struct JobTable: Sendable {
     }
 
     /// Newest first.
-    package func reports(for requester: Requester) -> [JobReport] { stored.filter(requester.sees).reversed().map(\.report) }
+    package func reports(for requester: Requester) -> [JobReport] {
+        stored.filter(requester.sees).reversed().map(\.report)
+    }
 
     /// Throws 404, also for the job of another user.
     package func job(_ id: String, for requester: Requester, now: Int) throws(WebError) -> Job {
