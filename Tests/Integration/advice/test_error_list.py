@@ -12,8 +12,6 @@ OPTION = re.compile(r"(?<![\w-])--?[a-zA-Z][\w-]*")
 WORD = re.compile("[a-z][a-z0-9_-]*")
 # health.txt has the advice of health checks.
 HEALTH = "/MonitorModel/Health/"
-# Backticks in JavaScript quote no commands.
-SCRIPT = "StatusPage"
 
 
 def read_list():
@@ -63,7 +61,7 @@ def commands():
 
 @pytest.fixture(scope="module")
 def texts():
-    return [text for text in source_texts() if SCRIPT not in text.place]
+    return list(source_texts())
 
 
 def test_messages_and_list_agree_with_the_program(commands, texts):

@@ -138,5 +138,5 @@ def test_metrics_and_page_show_the_savings(workspace):
     url = f"http://{host.metrics}/"
     wait_until("the metrics have the savings", lambda: all(line in request(url + "metrics")[1] for line in wanted))
     page = browser(workspace)("--dump-dom", url)
-    assert re.search(r">To compress</th>.*<td>5\.\d MiB</td><td>0 B</td>", page)
+    assert re.search(r">To compress</button>.*<td>5\.\d MiB</td><td>0 B</td>", page)
     host.process.stop()

@@ -1,6 +1,7 @@
 import Authentication
 import FoundationEssentials
 import NIOHTTP1
+import PageFiles
 import Wire
 
 /// An HTTP request to the metrics server.
@@ -58,5 +59,9 @@ package struct MetricsResponse: Sendable {
 
     init(_ body: Bytes, type: String, headers: [(name: String, value: String)] = []) {
         (status, self.type, self.headers, self.body) = (.ok, type, headers, body)
+    }
+
+    init(_ file: PageFile) {
+        self.init(file.body, type: file.type, headers: [("Content-Security-Policy", PageFile.securityPolicy)])
     }
 }

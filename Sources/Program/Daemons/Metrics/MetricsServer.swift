@@ -4,6 +4,7 @@ import Logging
 import NIOCore
 import NIOHTTP1
 import NIOPosix
+import PageFiles
 import Protocol
 import RADOS
 import Tasks
@@ -126,11 +127,15 @@ package actor MetricsServer {
             let monitors = sources.flatMap(\.monitors)
             let overview = await overviewFetcher.overview(as: request.key, from: monitors)
             // Browsers prompt for a key only when they load the page itself.
-            return request.path == "/" && overview.status != .unauthorized ? StatusPage.reply : overview
+            return request.path == "/" && overview.status != .unauthorized ? MetricsResponse(PageFile.status) : overview
         case "/images.json":
             if let denial = request.denial(on: HostName.current) { return MetricsResponse(.forbidden, denial) }
             return await overviewFetcher.images(as: request.key, from: sources.flatMap(\.monitors))
-        default: return MetricsResponse(.notFound, "there are only / and /metrics")
+        default:
+            guard let file = PageFile(path: request.path) else {
+                return MetricsResponse(.notFound, "there are only / and /metrics")
+            }
+            return MetricsResponse(file)
         }
     }
 

@@ -1,0 +1,91 @@
+// The top of the first screen: the cluster's state, its health checks, and recovery.
+
+import {make} from './dom.js';
+import {DAY, count, duration, joined, plural, size} from './format.js';
+import {overhead} from './inventory.js';
+import {chosen, choose} from './state.js';
+import {bar, button, fact, lines, message, quiet} from './widgets.js';
+
+const SHOWN_DETAILS = 3;
+const STATES = {
+  HEALTH_OK: {words: 'All is well', tone: 'good'},
+  HEALTH_WARN: {words: 'Needs attention', tone: 'warn'},
+  HEALTH_ERR: {words: 'Data is at risk', tone: 'bad'},
+};
+
+export const clusterName = overview => overview.details.name || `cluster ${overview.fsid.slice(0, 8)}`;
+
+/** An old overview says nothing about the present. */
+export function clusterState(reading) {
+  return reading.value && !reading.unknown ? STATES[reading.value.health.status] : {words: 'State unknown', tone: ''};
+}
+
+export function summary(overview, state) {
+  const {details, gateways, monitors, osdmap, pgmap} = overview;
+  // Pools share their OSDs, so their free space must not be added up.
+  const [pool] = [...details.pools].sort((a, b) => b.stored - a.stored);
+  const serving = gateways.num_gateways - gateways.num_refused - gateways.num_silent;
+  return [
+    quiet(joined(clusterName(overview), ...details.versions)),
+    make('div.summary',
+      make('h1', make(`i.dot.${state.tone}`), state.words),
+      pool && fact(size(pool.available), `can still be stored in ${pool.name}`),
+      forecast(pool, details.growth_per_day),
+      fact(`${size(pgmap.write_bytes_sec ?? 0)}/s`, `${count(pgmap.write_op_per_sec ?? 0)} writes/s`),
+      fact(`${size(pgmap.read_bytes_sec ?? 0)}/s`, `${count(pgmap.read_op_per_sec ?? 0)} reads/s`),
+      fact(`${osdmap.num_up_osds} of ${osdmap.num_osds}`, 'OSDs up'),
+      fact(`${monitors.filter(monitor => monitor.is_here !== false).length} of ${monitors.length}`, 'monitors'),
+      fact(`${serving} of ${gateways.num_gateways}`, 'gateways')),
+  ];
+}
+
+function forecast(pool, growth) {
+  if (growth == null) return fact('–', 'no forecast yet');
+  const days = pool && growth > 0 ? pool.available * overhead(pool) / growth : Infinity;
+  if (days > 3650) return fact('No growth', 'that would fill it');
+  return fact(duration(days * DAY), `until full, at ${size(growth / overhead(pool))} a day`);
+}
+
+const downOSDs = overview => overview.hosts.flatMap(host => host.osds).filter(osd => !osd.up && osd.in);
+
+/** The cause says more than a list of placement groups. */
+function explanation(overview, code, check) {
+  if (code === 'PG_AVAILABILITY') return overview.pgmap.waiting.map(pgs => `${plural(pgs.count, 'PG')}: ${pgs.reason}`);
+  const down = code === 'PG_DEGRADED' ? downOSDs(overview).map(osd => `osd.${osd.id}`) : [];
+  if (down.length) return [`Cause: ${plural(down.length, 'OSD')} down: ${down.slice(0, 8).join(', ')}`];
+  return check.detail.map(detail => detail.message);
+}
+
+/** @param {(code: string) => import('./dom.js').Content} control */
+export function checks(overview, control = () => null) {
+  const rank = ([code, check]) => (check.severity === 'HEALTH_ERR' ? 0 : 2) + Number(code.startsWith('PG_'));
+  const active = Object.entries(overview.health.checks).filter(([, check]) => !check.muted);
+  return make('div', active.sort((a, b) => rank(a) - rank(b) || a[0].localeCompare(b[0])).map(([code, check]) => {
+    const details = explanation(overview, code, check);
+    const shown = chosen(code, SHOWN_DETAILS);
+    return make(`div.check.${STATES[check.severity].tone}`, {'data-key': code},
+      make('div.heading', make('b', check.summary.message), make('div.tools', quiet(code), control(code))),
+      make('div.quiet', lines(details.slice(0, shown))),
+      details.length > shown
+        && button(`and ${count(details.length - shown)} more`, () => choose(code, Infinity), {class: 'plain'}),
+      check.advice && make('div', 'Advice: ', message(check.advice)));
+  }));
+}
+
+export function recovery(overview) {
+  const {degraded_objects: missing, misplaced_objects: misplaced} = overview.pgmap;
+  const left = missing + misplaced;
+  if (!left) return null;
+  const done = 1 - left / Math.max(left, overview.details.recovery_peak ?? 0);
+  return make('div.check.busy',
+    make('div.heading', make('b', `Recovery: ${Math.floor(100 * done)} %`), pace(overview)),
+    bar(done, ''),
+    quiet(`${count(missing)} copies are missing, and ${count(misplaced)} are misplaced`));
+}
+
+function pace(overview) {
+  const {recovering_bytes_per_sec: rate, recovery_seconds_left: seconds} = overview.pgmap;
+  if (rate >= 1) return `${size(rate)}/s${seconds ? `, about ${duration(seconds)} left` : ''}`;
+  const [next] = downOSDs(overview).filter(osd => osd.out_in_seconds).sort((a, b) => a.out_in_seconds - b.out_in_seconds);
+  return next ? `waits ${duration(next.out_in_seconds)} for osd.${next.id} to return` : 'no data is moving now';
+}

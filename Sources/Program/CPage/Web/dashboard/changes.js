@@ -1,0 +1,204 @@
+// The dialog through which every change goes.
+//
+// The API's description gives its title and fields. The change's preview gives the command, and what will be lost.
+
+import {make, update} from '../common/dom.js';
+import {joined, sentence} from '../common/format.js';
+import {filled, read, redraw, refresh, request} from '../common/state.js';
+import {button, known, lines, message, properties, quiet, tools} from '../common/widgets.js';
+import {rights} from './api.js';
+import {progress} from './jobs.js';
+
+/**
+ * @typedef {object} Options
+ * @property {Record<string, any>} [values] The first values of the fields.
+ * @property {Record<string, string[]>} [suggestions] The values that fields offer.
+ * @property {string} [next] The address to go to afterwards.
+ */
+
+const OUTCOME_SECONDS = 8;
+
+const dialog = document.querySelector('dialog');
+/** @type {Change | null} */
+let shown = null;
+/** The job that has just ended. */
+let lastJob = null;
+
+/**
+ * A button that opens the dialog, if the user may make this change.
+ * @param {string} label
+ * @param {string} route Such as `image/grow`.
+ * @param {Record<string, any>} subject The arguments that are given, and get no field.
+ * @param {Options} options
+ */
+export function action(label, route, subject = {}, options = {}) {
+  return rights().changes.includes(route.replaceAll('/', '_')) && button(label, () => {
+    shown = new Change(label, route, subject, options);
+    dialog.showModal();
+    redraw();
+  });
+}
+
+export function closeDialog() {
+  shown = null;
+  dialog.close();
+}
+
+function dismiss() {
+  closeDialog();
+  redraw();
+}
+
+dialog.addEventListener('cancel', dismiss);
+
+export function drawDialog() {
+  const former = dialog.querySelector('form');
+  update(dialog, shown?.draw());
+  const form = dialog.querySelector('form');
+  if (!form || form === former) return;
+  const first = form.elements[0];
+  if (first instanceof HTMLElement) first.focus();
+  if (first instanceof HTMLInputElement && first.type === 'text') first.selectionStart = first.value.length;
+}
+
+export function outcome() {
+  return make('aside', {role: 'status'}, lastJob
+    && make('div.check.good', make('b', 'Done: '), make('code', lastJob.command), make('pre.quiet', lastJob.output.trim())));
+}
+
+function announce(job) {
+  lastJob = job;
+  setTimeout(() => {
+    if (lastJob === job) lastJob = null;
+    redraw();
+  }, 1000 * OUTCOME_SECONDS);
+}
+
+/** One use of the dialog: the form, then the running job, then its result if it has one. */
+class Change {
+  #job = null;
+  #error = '';
+  #isSending = false;
+
+  /** @param {Options} options */
+  constructor(label, route, subject, options) {
+    this.label = label;
+    this.path = `api/${route}`;
+    this.subject = subject;
+    this.values = {...options.values, ...subject};
+    this.suggestions = {pool: rights().pools, ...options.suggestions};
+    this.next = options.next;
+  }
+
+  draw() {
+    return known(read('api/openapi.json', {}, Infinity), description => {
+      const operation = description.paths[`/${this.path}`].post;
+      const onsubmit = event => {
+        event.preventDefault();
+        this.#submit();
+      };
+      return make('form', {'data-key': this.#job?.state, onsubmit},
+        make('div', make('h1', {id: 'dialog-title'}, operation.summary), quiet(joined(...Object.values(this.subject)))),
+        !this.#job ? this.#form(operation) : this.#job.result ? keys(this.#job.result) : running(this.#job));
+    });
+  }
+
+  #form(operation) {
+    const {properties: schemas, required = []} = operation.requestBody.content['application/json'].schema;
+    const {confirm: isDestructive, ...parameters} = schemas;
+    const fields = Object.entries(parameters).filter(([name]) => !(name in this.subject));
+    // `rbd/` is the beginning of a name, and no mistake yet.
+    const given = Object.entries(this.values).filter(([name, value]) => name in parameters && !`${value}`.endsWith('/'));
+    const {value: preview, unknown} = read(`${this.path}/preview`, Object.fromEntries(given), 10);
+    const isConfirmed = !isDestructive || preview && this.values.confirm === preview.confirm;
+    return [
+      make('div', message(operation.description ?? '')),
+      fields.map(([name, schema]) => this.#field(name, schema, required.includes(name))),
+      preview?.loss.length > 0 && make(`div.check.${isDestructive ? 'bad' : 'warn'}`, lines(preview.loss.map(message))),
+      isDestructive && this.#field('confirm', {title: ['Type ', make('code', preview?.confirm ?? '…'), ' to confirm']}, true),
+      make('div', quiet('The same on the command line'),
+        unknown ? make('div.command.quiet', message(unknown)) : command(preview?.command ?? '…')),
+      make('div.error', {role: 'alert'}, message(sentence(this.#error))),
+      tools(
+        button('Cancel', dismiss),
+        make(isDestructive ? 'button.primary.danger' : 'button.primary',
+          {disabled: !isConfirmed, 'aria-busy': String(this.#isSending)}, this.label === 'Edit' ? 'Save' : this.label)),
+    ];
+  }
+
+  #field(name, schema, required) {
+    const value = this.values[name];
+    const isNumber = schema.type === 'integer';
+    const oninput = ({target}) => {
+      this.values[name] = isNumber && target.value ? Number(target.value) : target.value;
+      this.#error = '';
+      redraw();
+    };
+    const option = text => make('option', {value: text, selected: text === value}, text);
+    const suggestions = this.suggestions[name];
+    const control = schema.enum
+      ? make('select', {name, required, oninput}, (required && value ? schema.enum : ['', ...schema.enum]).map(option))
+      : make('input', {
+        name, required, oninput, value, type: isNumber ? 'number' : 'text', min: schema.minimum, max: schema.maximum,
+        placeholder: schema.examples && `e.g. ${schema.examples[0]}`, list: suggestions && `${name}-suggestions`,
+        autocomplete: 'off', autocapitalize: 'none', spellcheck: 'false',
+      });
+    return make('label',
+      make('span', schema.title, !required && quiet(' optional')),
+      control,
+      suggestions && make('datalist', {id: `${name}-suggestions`}, suggestions.map(option)),
+      schema.description && quiet(message(schema.description)));
+  }
+
+  async #submit() {
+    if (this.#isSending) return;
+    this.#isSending = true;
+    this.#error = '';
+    redraw();
+    let answer = await request('POST', this.path, filled(this.values));
+    while (answer.value?.state === 'running') {
+      this.#job = answer.value;
+      redraw();
+      // Once the dialog is closed, the notice at the top of the screen follows the job.
+      if (shown !== this) return;
+      answer = await request('GET', `api/job?id=${this.#job.id}&wait=1`);
+    }
+    this.#isSending = false;
+    this.#finish(answer);
+    refresh();
+    redraw();
+  }
+
+  /** @param {import('../common/state.js').Reading} answer */
+  #finish({value: job, unknown, status}) {
+    this.#job = job?.result ? job : null;
+    if (job?.state !== 'done') {
+      this.#error = job?.error ?? (status ? unknown : `${unknown}. The change may have been made: see Jobs.`);
+      if (shown !== this) alert(`${this.label}: ${this.#error}`);
+    } else if (!job.result) {
+      announce(job);
+      if (shown !== this) return;
+      closeDialog();
+      if (this.next) location.hash = this.next;
+    }
+  }
+}
+
+const command = text => make('code.command', text);
+
+function running(job) {
+  return [
+    command(job.command),
+    make('div', progress(job)),
+    make('div', 'The work continues if you close this dialog or the tab.'),
+    tools(button('Close', dismiss)),
+  ];
+}
+
+function keys(result) {
+  return [
+    properties({'User': result.user, 'Access key': make('code', result.access_key), 'Secret key': make('code', result.secret_key)}),
+    make('div', 'Copy the secret key now. This page does not show it again.'),
+    tools(button('Close', dismiss)),
+  ];
+}

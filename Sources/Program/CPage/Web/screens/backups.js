@@ -1,0 +1,59 @@
+// The targets of backups, and the backups in one of them.
+
+import {make} from '../common/dom.js';
+import {count, date, joined, size} from '../common/format.js';
+import {read, refresh} from '../common/state.js';
+import {actionColumn, button, column, known, note, orUnknown, section, table, textColumn} from '../common/widgets.js';
+import {readOverview} from '../dashboard/api.js';
+import {action} from '../dashboard/changes.js';
+import {address, headline, link} from '../dashboard/navigation.js';
+import {backupSchedules, targetOptions} from './schedules.js';
+
+export function backUpAction(image) {
+  if (!readOverview().value?.details.sections.includes('backups')) return null;
+  const schedules = read('api/schedules', {pool: image.split('/')[0]}, 60);
+  return action('Back up', 'backup/create', {image}, targetOptions(schedules.value?.targets));
+}
+
+export function backupsScreen() {
+  return [
+    headline('Open a target to restore from it', 'Backups'),
+    known(read('api/schedules'), schedules => [
+      section('Targets', known(schedules.targets, targets => table('targets', [
+        column('Target', target => link('target', target.name)),
+        textColumn('Location', target => target.location),
+        textColumn('Properties', target => joined(target.encrypted ? 'encrypted' : 'not encrypted', target.read_only && 'read-only')),
+      ], targets))),
+      backupSchedules('Schedules', schedules),
+    ]),
+  ];
+}
+
+/** A listing reads the target itself, which may cost money. So it is not polled. */
+export function targetScreen({name: target, image}) {
+  const search = event => {
+    event.preventDefault();
+    location.hash = address('target', {name: target, image: new FormData(event.target).get('image')});
+  };
+  return [
+    headline(image ? ['Backups in ', link('target', target)] : 'Backup target', image ?? target,
+      make('form', {onsubmit: search}, make('input', {type: 'search', name: 'image', placeholder: 'Find pool/image', 'aria-label': 'Image'})),
+      button('Refresh', refresh)),
+    known(read('api/backups', {target, image}, Infinity), ({backups}) => known(backups, ({newest, total}) => [
+      backupTable(target, newest),
+      total > newest.length && note(`These are the newest ${count(newest.length)} of ${count(total)} backups.`),
+    ])),
+  ];
+}
+
+function backupTable(target, backups) {
+  return table('backups', [
+    column('Image', ({image}) => make('a', {href: address('target', {name: target, image})}, image)),
+    textColumn('Backup', backup => [backup.name, backup.error && make('div.error', backup.error)]),
+    textColumn('Taken', backup => orUnknown(backup.time, date)),
+    column('Size', backup => orUnknown(backup.size, size)),
+    column('Added', backup => orUnknown(backup.added_bytes, size)),
+    actionColumn(({image, name, id}) => action('Restore', 'backup/restore', {image, target, backup: name, image_id: id},
+      {values: {destination: `${image}-restored`}})),
+  ], backups);
+}

@@ -1,0 +1,112 @@
+// The list of images, and one image.
+
+import {make} from '../common/dom.js';
+import {count, date, size} from '../common/format.js';
+import {slowest} from '../common/inventory.js';
+import {choose, chosen, read} from '../common/state.js';
+import {
+  actionColumn, button, column, fact, filterField, known, lines, orUnknown, properties, quiet, section, sortColumn, table,
+  textColumn, unknown, unknownNote,
+} from '../common/widgets.js';
+import {ago, rights} from '../dashboard/api.js';
+import {action} from '../dashboard/changes.js';
+import {address, headline, link} from '../dashboard/navigation.js';
+import {backUpAction} from './backups.js';
+import {lag, mirrorState} from './services.js';
+
+const detail = format => ({details}) => details.unknown ? unknown(details.unknown) : format(details.value);
+const COLUMNS = [
+  column('Image', row => [link('image', row.image), row.details.value?.is_clone && quiet(' clone')], 'name'),
+  column('Size', detail(details => size(details.size))),
+  column('Snapshots', detail(details => count(details.snapshots))),
+  column('Last snapshot', detail(details => details.last_snapshot && ago(details.last_snapshot))),
+  column('Last backup', detail(details => details.last_backup && ago(details.last_backup))),
+  column('Writes/s', ({load}) => load && count(load.write_op_per_sec), 'writes'),
+  column('Reads/s', ({load}) => load && count(load.read_op_per_sec), 'reads'),
+  column('Write / read ms', ({load}) => load && `${load.write_ms.toFixed(1)} / ${load.read_ms.toFixed(1)}`, 'latency'),
+  column('Slowest request', ({load}) => load && slowest(load), 'slowest'),
+];
+
+/** The server filters and sorts, and sends one page. */
+export function imageTable({pool = '', rows = 25, order = 'Image'}) {
+  const {sort} = sortColumn('images', COLUMNS, order);
+  const filter = chosen('filter', '');
+  const position = `offset ${sort} ${filter}`;
+  const offset = chosen(position, 0);
+  return known(read('api/images', {pool, filter, sort, offset, limit: rows}), ({images, problems, total}) => [
+    make('div', problems.map(unknownNote)),
+    (images.length > 0 || !problems.length) && table('images', COLUMNS, images, {order, rows}),
+    (total > rows || offset > 0) && make('div.tools.more',
+      button('Previous', () => choose(position, offset - rows), {disabled: !offset}),
+      button('Next', () => choose(position, offset + rows), {disabled: offset + rows >= total}),
+      quiet(`${count(offset + 1)} to ${count(offset + images.length)} of ${count(total)}`)),
+  ]);
+}
+
+export function imageControls(pool = rights().pools[0]) {
+  return [
+    filterField('filter', 'Filter by name'),
+    action('Create image', 'image/create', {}, {values: {image: pool && `${pool}/`}}),
+  ];
+}
+
+export const imagesScreen = () => [headline('All pools', 'Images', imageControls()), imageTable({rows: 50})];
+
+export function imageScreen({name}) {
+  return known(read('api/image', {name}), view => {
+    const {image, pool, details, load} = view;
+    return [
+      headline(['Image in ', link('pool', pool)], image,
+        action('Grow', 'image/grow', {image}),
+        backUpAction(image),
+        details.value?.parent && action('Flatten', 'image/flatten', {image}),
+        action('Move to trash', 'image/trash', {image}, {next: address('pool', {name: pool})})),
+      make('div.summary',
+        fact(orUnknown(details.value?.size, size), 'size'),
+        load && [
+          fact(`${count(load.write_op_per_sec)} writes/s`, `${load.write_ms.toFixed(1)} ms each`),
+          fact(`${count(load.read_op_per_sec)} reads/s`, `${load.read_ms.toFixed(1)} ms each`),
+          load.slowest_ms > 0 && fact(slowest(load), 'slowest request in 10 minutes'),
+        ]),
+      imageProperties(view),
+      section('Snapshots', known(details, ({snapshots}) => snapshotTable(image, snapshots)),
+        action('Take snapshot', 'snapshot/create', {image})),
+      section('Clones', known(view.clones, clones => table('clones', [
+        column('Clone', relative),
+        textColumn('Of snapshot', clone => clone.snapshot),
+      ], clones))),
+    ];
+  });
+}
+
+/** A parent or a clone. */
+const relative = ({image}) => image ? link('image', image) : quiet('an image in a pool that you may not see');
+
+function imageProperties({image, details: {value: details}, users, last_backups: backups, mirror}) {
+  const list = (reading, empty, line) => known(reading, items => items.length ? lines(items.map(line)) : empty);
+  const parent = details?.parent;
+  return properties({
+    'Used by': list(users, 'nobody', ({name, peers}) => [name, peers.length > 0 && quiet(` for ${peers.join(', ')}`)]),
+    'Writer': details?.owner,
+    'Last backup': list(backups, 'none', ({target, time}) =>
+      [orUnknown(time, ago), ', in ', make('a', {href: address('target', {name: target, image})}, target)]),
+    'Mirror': mirror ? known(mirror, row => [`${row.role} · `, mirrorState(row), ' · lag ', lag(row)]) : 'not mirrored',
+    'Clone of': parent && [relative(parent), parent.snapshot && `@${parent.snapshot}`],
+    'Created': orUnknown(details?.created, date),
+    'Features': details?.features.join(', ') ?? unknown(),
+  });
+}
+
+function snapshotTable(image, snapshots) {
+  const destination = image.slice(0, image.lastIndexOf('/') + 1);
+  return table('snapshots', [
+    column('Snapshot', snapshot => [snapshot.name, snapshot.is_protected && quiet(' protected')], snapshot => snapshot.name),
+    textColumn('Taken', snapshot => date(snapshot.created), snapshot => snapshot.created),
+    column('Size', snapshot => size(snapshot.size)),
+    actionColumn(({name: snapshot}) => [
+      action('Clone', 'snapshot/clone', {image, snapshot}, {values: {destination}}),
+      action('Roll back', 'snapshot/rollback', {image, snapshot}),
+      action('Delete', 'snapshot/remove', {image, snapshot}),
+    ]),
+  ], [...snapshots].reverse(), {order: 'Taken'});
+}

@@ -1,0 +1,45 @@
+// A pool, with its images and its trash.
+
+import {make} from '../common/dom.js';
+import {count, date, joined, plural, size} from '../common/format.js';
+import {redundancy, stored} from '../common/inventory.js';
+import {read} from '../common/state.js';
+import {actionColumn, column, fact, known, section, table, textColumn, unknown} from '../common/widgets.js';
+import {ago} from '../dashboard/api.js';
+import {action} from '../dashboard/changes.js';
+import {headline} from '../dashboard/navigation.js';
+import {imageControls, imageTable} from './images.js';
+
+export function poolScreen({name}) {
+  return known(read('api/pool', {name}), ({pool, has_images: hasImages, trash}) => [
+    headline(joined('Pool', pool.application), name,
+      action('Set quota', 'pool/quota', {pool: name}, {values: {limit: 'max_bytes'}})),
+    make('div.summary',
+      fact(stored(pool), 'stored'),
+      fact(size(pool.available), 'can still be stored'),
+      fact(quota(pool) || 'none', 'quota'),
+      fact(pool.is_complete ? count(pool.objects) : unknown(), 'objects'),
+      fact(redundancy(pool), `${pool.data_shards ? '' : 'copies, '}${pool.min_size} needed`),
+      fact(pool.pg_num, 'PGs'),
+      pool.saved_bytes != null && fact(size(pool.saved_bytes), 'saved by compression')),
+    hasImages && [
+      section('Images', imageTable({pool: name}), imageControls(name)),
+      section('Trash', known(trash, trashTable)),
+    ],
+  ]);
+}
+
+const quota = ({quota_bytes: bytes, quota_objects: objects}) => joined(bytes && size(bytes), objects && plural(objects, 'object'));
+
+function trashTable(entries) {
+  return table('images in the trash', [
+    column('Image', entry => `${entry.pool}/${entry.name}`, entry => entry.name),
+    textColumn('ID', entry => entry.id),
+    textColumn('Moved here', entry => ago(entry.deleted), entry => entry.deleted),
+    textColumn('Protected until', entry => entry.kept_until > entry.deleted && date(entry.kept_until)),
+    actionColumn(({pool, id, name}) => [
+      action('Restore', 'trash/restore', {pool, id}, {values: {name}}),
+      action('Delete', 'trash/remove', {pool, id}),
+    ]),
+  ], entries, {order: 'Moved here'});
+}
