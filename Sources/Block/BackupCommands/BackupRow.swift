@@ -3,7 +3,7 @@ import Reports
 import Wire
 
 /// A backup in the results of commands.
-struct BackupRow: Report {
+package struct BackupRow: Report, Sendable {
     var image: Name
     var name: Name
     /// See `--image-id`.
@@ -24,7 +24,7 @@ struct BackupRow: Report {
     /// Why the backup cannot be restored.
     var error: String?
 
-    init(_ backup: StoredBackup) {
+    package init(_ backup: StoredBackup) {
         let head = backup.head
         (image, name, id) = (head.image.name, head.name, head.id)
         (cluster, chain, number) = (backup.chain.clusterID, backup.chain.description, backup.attempt.number)
@@ -33,7 +33,7 @@ struct BackupRow: Report {
         lockedUntil = head.lockedUntil.map(TextFormat.time)
     }
 
-    init(_ backup: DamagedBackup, in catalog: BackupCatalog) {
+    package init(_ backup: DamagedBackup, in catalog: BackupCatalog) {
         (image, name, id) = (catalog.image(of: backup), backup.name, backup.chain.imageID)
         (cluster, chain, number) = (backup.chain.clusterID, backup.chain.description, backup.number)
         error = backup.error.description

@@ -131,9 +131,9 @@ struct BackupScheduleCommand: ScheduleCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run(_ scope: ScheduleTarget?, in cluster: Cluster) async throws {
-            var rows: [StatusRow] = []
+            var rows: [BackupScheduleStatus] = []
             for (scope, schedule) in try await cluster.backupSchedules(of: scope, to: to) {
-                rows.append(try await StatusRow(scope, schedule))
+                rows.append(try await BackupScheduleStatus(scope, schedule))
             }
             let problems = rows.flatMap(\.problems).map { Text.clean($0) }
             showTable(rows, titles: ["FOR", "TO", "EVERY", "KEEP", "LAST", "NEXT", "STATE"], problems: problems) {
@@ -168,15 +168,22 @@ extension Cluster {
                 guard poolSpec.pool == record.pool, poolSpec.namespace.isEmpty || poolSpec.namespace == record.namespace
                 else { continue }
             }
-            let schedule = try await backupSchedule(record, among: all), name = try await schedule.subjectName()
-            let subject: SnapshotSchedule.Subject =
-                record.subject.map { $0.isGroup ? .group(name ?? $0.name) : .image(name ?? $0.name) } ?? .place
-            let own = ScheduleTarget(schedule.poolSpec, subject)
+            let schedule = try await backupSchedule(record, among: all), own = try await ScheduleTarget(of: schedule)
             if scope == nil || scope?.subject == .place || scope == own { found.append((own, schedule)) }
         }
         return found.sorted {
             ($0.scope.description, $0.schedule.record.target) < ($1.scope.description, $1.schedule.record.target)
         }
+    }
+}
+
+extension ScheduleTarget {
+    /// What a schedule backs up, under its current name.
+    package init(of schedule: BackupSchedule) async throws {
+        let name = try await schedule.subjectName()
+        self.init(
+            schedule.poolSpec,
+            schedule.record.subject.map { $0.isGroup ? .group(name ?? $0.name) : .image(name ?? $0.name) } ?? .place)
     }
 }
 
@@ -189,7 +196,7 @@ extension ScheduleRow {
 }
 
 /// A line of `backup schedule status`.
-private struct StatusRow: Report {
+package struct BackupScheduleStatus: Report, Sendable {
     var schedule: ScheduleRow
     /// The time of the last completed run of the image that is furthest behind. Images without a completed run are
     /// ignored.
@@ -200,7 +207,7 @@ private struct StatusRow: Report {
     var (done, running, waiting, failed) = (0, 0, 0, 0)
     var problems: [String] = []
 
-    init(_ scope: ScheduleTarget, _ schedule: BackupSchedule) async throws {
+    package init(_ scope: ScheduleTarget, _ schedule: BackupSchedule) async throws {
         self.schedule = ScheduleRow(scope, schedule)
         let (times, now) = (schedule.times, UInt64(Images.systemTime().seconds))
         next = TextFormat.time(times.next(after: now))

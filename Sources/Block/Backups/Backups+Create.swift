@@ -235,6 +235,7 @@ extension Backups {
         (result.backup, result.alreadyExisted, result.findings) = (
             written.backup, written.alreadyExisted, written.findings
         )
+        if !written.alreadyExisted { await image.noteLastBackup(written.backup.head) }
         // Remove obsolete snapshots, but keep the newer snapshots of other workers. If this fails, the next backup
         // cleans up.
         try? await image.removeSnapshots { own in

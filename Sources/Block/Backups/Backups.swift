@@ -65,15 +65,17 @@ package struct Backups: Sendable {
     package func remove(_ selected: BackupCatalog) async throws -> [DamagedBackup] {
         let damaged = try await target.remove(selected)
         let clusterID = try await cluster.map().cluster.description
-        for backup in selected.backups where backup.chain.clusterID == clusterID {
+        let own = selected.backups.filter { $0.chain.clusterID == clusterID }
+        for (id, backups) in Dictionary(grouping: own, by: \.chain.imageID) {
             // The image or its pool may be gone.
-            guard let token = backup.head.token, var spec = try? ImageSpec(parsing: backup.head.image.name.text),
-                let name = try? await cluster.images(in: spec.place).name(of: backup.chain.imageID)
+            guard var spec = try? ImageSpec(parsing: backups[backups.count - 1].head.image.name.text),
+                let name = try? await cluster.images(in: spec.place).name(of: id)
             else { continue }
             spec.image = name
-            for (_, image) in (try? await Self.images(in: .image(spec), of: cluster, for: target.name)) ?? [] {
-                await (try? image.get())?.removeSnapshot(token)
-            }
+            guard let image = try? await Self.images(in: .image(spec), of: cluster, for: target.name).first?.image.get()
+            else { continue }
+            for token in backups.compactMap(\.head.token) { await image.removeSnapshot(token) }
+            await image.noteLastBackup(try? await ImageBackups(of: image, at: target).catalog().backups.last?.head)
         }
         return damaged
     }

@@ -17,7 +17,8 @@ struct ClusterImage: ImageRecordStore {
     var imageID: String { info.id }
     var name: Name { Name("\(spec.place)/\(spec.image)") }
 
-    private var recordKey: String { "backup_\(targetName)" }
+    static let recordPrefix = "backup_"
+    private var recordKey: String { Self.recordPrefix + targetName }
 
     func record() async throws -> Bytes? { try await images.annotation(recordKey, ofID: info.id, info.name) }
 

@@ -27,7 +27,8 @@ package struct OSDTracker {
 
     package private(set) var reports: [OSDID: Report] = [:]
     package var slowOSDs = SlowOSDDetector()
-    private var downSince: [OSDID: UInt64] = [:]
+    /// Since when the OSDs that are still in have been down.
+    package private(set) var downSince: [OSDID: UInt64] = [:]
     /// OSDs that were up when this monitor began to lead, and have not reported all their PGs since. They continue
     /// to serve these PGs.
     package private(set) var awaited: Set<OSDID>

@@ -27,7 +27,7 @@ extension Cluster {
     }
 
     /// The pool and its namespaces.
-    func poolAndNamespaces(in pool: Name) async throws -> [PoolSpec] {
+    package func poolAndNamespaces(in pool: Name) async throws -> [PoolSpec] {
         [PoolSpec(pool: pool)]
             + (try await Namespaces(pool: try await self.pool(named: pool)).list()).map {
                 PoolSpec(pool: pool, namespace: $0)

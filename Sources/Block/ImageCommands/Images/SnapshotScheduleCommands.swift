@@ -93,11 +93,11 @@ struct SnapshotScheduleCommand: ScheduleCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run(_ scope: ScheduleTarget?, in cluster: Cluster) async throws {
-            var rows: [StatusRow] = []
+            var rows: [SnapshotScheduleStatus] = []
             for (scope, schedule) in try await cluster.snapshotSchedules(of: scope) {
                 let kept = try await SnapshotSchedules(try await cluster.images(in: scope.poolSpec)).kept(
                     by: schedule)
-                rows.append(StatusRow(scope, schedule, kept))
+                rows.append(SnapshotScheduleStatus(scope, schedule, kept))
             }
             let problems = rows.filter { !$0.problem.isEmpty }.map { "\($0.schedule.label): \($0.problem)" }
             showTable(rows, titles: ["FOR", "EVERY", "KEEP", "LAST", "NEXT", "KEPT LONGER"], problems: problems) {
@@ -128,7 +128,7 @@ extension ScheduleRow {
 }
 
 /// A line of `rbd snap schedule status`.
-private struct StatusRow: Report {
+package struct SnapshotScheduleStatus: Report, Sendable {
     var schedule: ScheduleRow
     /// The time of the last run; nil before the first.
     var last: String?
@@ -141,7 +141,7 @@ private struct StatusRow: Report {
     /// Why the last attempt did not complete; empty if it did.
     var problem: String
 
-    init(_ scope: ScheduleTarget, _ schedule: SnapshotSchedule, _ kept: [SnapshotNeed: Int]) {
+    package init(_ scope: ScheduleTarget, _ schedule: SnapshotSchedule, _ kept: [SnapshotNeed: Int]) {
         self.schedule = ScheduleRow(scope, schedule)
         (last, next) = (schedule.last.map { TextFormat.time($0) }, TextFormat.time(schedule.next))
         (protected, cloned, read) = (kept[.isProtected] ?? 0, kept[.hasClones] ?? 0, kept[.isRead] ?? 0)

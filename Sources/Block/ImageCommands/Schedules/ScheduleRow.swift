@@ -4,7 +4,7 @@ import Reports
 import Wire
 
 /// A schedule with a retention policy, as `ls` and `status` show it for snapshots and backups.
-package struct ScheduleRow: Report {
+package struct ScheduleRow: Report, Sendable {
     var pool: Name
     /// Empty for the default namespace.
     var namespace: Name

@@ -77,7 +77,12 @@ package struct MirrorStatus: Sendable {
 
 extension PoolMirror {
     package func statuses(of all: [MirroredImage]) async throws(RBDError) -> [MirrorStatus] {
-        let (isUp, hasPeer) = (try await !directory.services().isEmpty, try await network.link(.voters)?.peer != nil)
+        try await statuses(of: all, hasPeer: try await network.link(.voters)?.peer != nil)
+    }
+
+    /// This only reads the pool, so a read-only key is enough.
+    package func statuses(of all: [MirroredImage], hasPeer: Bool) async throws(RBDError) -> [MirrorStatus] {
+        let isUp = try await !directory.services().isEmpty
         let isPeerUp = try await directory.contact().map {
             $0.hasService && directory.age(of: $0.time) < MirrorLimits.silenceSeconds
         }

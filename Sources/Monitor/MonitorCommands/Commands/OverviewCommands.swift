@@ -1,4 +1,5 @@
 import ClusterMap
+import Glibc
 import Protocol
 import Wire
 
@@ -16,37 +17,60 @@ enum OverviewCommands {
             Overview(
                 time: view.wallSeconds, fsid: view.map.cluster.description, health: view.health,
                 monitors: view.monitors.mons, osdmap: view.osdCounts, pgmap: view.pgCounts,
-                gateways: view.gatewayCounts, hosts: view.hostsWithDisks, images: view.imagesInUse,
-                log: view.newestLines(MonitorBounds.overviewLines), details: view.details))
+                gateways: view.gatewayCounts, hosts: hostsWithDisks(view), images: imagesInUse(view.gateways),
+                log: view.newestLines(MonitorBounds.overviewLines), details: details(view)))
     }
-}
 
-extension ClusterView {
-    fileprivate var details: Overview.Details {
-        let pools = zip(map.poolsInOrder, SpaceCommands.report(self).pools).map { pool, space in
+    /// The queries that only the dashboard sends.
+    static let functions: [String: CommandTable.Function] = [
+        Overview.imagesCommand: .read { view, _ in CommandResult(imagesInUse(view.gateways)) },
+        FileSystemOverview.command: .read { view, _ in CommandResult(FileSystemOverview(view)) },
+        UsageHistory.Series.command: .read(history),
+    ]
+
+    private static func history(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let name = try arguments.required("range")
+        guard let range = UsageHistory.Range(rawValue: name) else {
+            throw CommandFailure(EINVAL, "there is no range '\(Text.short(name))': give hour, day or month")
+        }
+        return CommandResult(view.usage.series(range, now: view.wallSeconds))
+    }
+
+    private static func details(_ view: ClusterView) -> Overview.Details {
+        let (map, records, usage) = (view.map, view.records, view.usage)
+        let pools = zip(map.poolsInOrder, SpaceCommands.report(view).pools).map { pool, space in
             let (stored, quota) = (space.stats.stored, space.stats.quotaBytes)
             let compression = pool.compression.isOn || space.stats.hasCompression ? space.stats.compression : nil
             return Overview.Pool(
                 name: pool.name, application: pool.application, size: pool.size, pgNum: pool.groupCount, stored: stored,
                 available: min(space.stats.maxAvail, quota == 0 ? .max : quota - min(quota, stored)),
                 dataShards: pool.erasure?.dataShards, savedBytes: compression?.savedBytes,
-                pendingBytes: compression?.pendingBytes)
+                pendingBytes: compression?.pendingBytes, minSize: pool.minSize, objects: space.stats.objects, quotaBytes: quota,
+                quotaObjects: space.stats.quotaObjects, isComplete: view.contents(of: pool).isWhole)
         }
+        let services = records.neededServices
+        let sections = [
+            "backups": !records.backupTargets.isEmpty, "mirror": services.contains(.mirror),
+            "s3": pools.contains { $0.application == "s3" }, "files": services.contains(.mds),
+        ]
         return Overview.Details(
             name: records.value(.clusterName), pools: pools, history: usage.recent, growthPerDay: usage.growthPerDay,
-            recoveryPeak: usage.recoveryPeak, versions: versionCounts.overall.keys.sorted())
+            recoveryPeak: usage.recoveryPeak, versions: view.versionCounts.overall.keys.sorted(),
+            sections: sections.filter(\.value).keys.sorted(), hosts: view.hostReports, noout: records.keptIn,
+            services: view.runningServices)
     }
 
     /// Hosts by name, and at the end the OSDs that are in none.
-    fileprivate var hostsWithDisks: [Overview.Host] {
-        let slow = SlowOSDHealth(self).lines
+    private static func hostsWithDisks(_ view: ClusterView) -> [Overview.Host] {
+        let (map, watch, slow) = (view.map, view.watch, SlowOSDHealth(view).lines)
+        let (pgs, outTimes) = (view.pgs.copyCounts(in: map.poolsInOrder.map(\.id)), secondsUntilOut(view))
         func disk(_ id: OSDID) -> Overview.OSD? {
             guard let record = map.osds[id] else { return nil }
             let reported = record.isUp ? watch.reports[id]?.statistics : nil
             return Overview.OSD(
                 id: id.rawValue, up: record.isUp, in: record.isIn, bytes: reported?.capacity ?? 0,
                 bytesUsed: reported?.used ?? 0, commitMs: reported?.performance?.commitMilliseconds ?? 0,
-                slow: slow[id], disk: diskLine(id))
+                slow: slow[id], disk: view.diskLine(id), pgs: pgs[id] ?? 0, outInSeconds: outTimes[id])
         }
         var left = Set(map.osds.keys)
         var hosts: [Overview.Host] = []
@@ -58,8 +82,17 @@ extension ClusterView {
         return left.isEmpty ? hosts : hosts + [.init(name: "", osds: left.sorted().compactMap(disk))]
     }
 
+    /// For each down OSD that the monitors will mark out, the time until then.
+    private static func secondsUntilOut(_ view: ClusterView) -> [OSDID: UInt64] {
+        let started = view.started[DaemonOption.downOutInterval.name].flatMap { UInt64($0) }
+        guard !view.map.flags.contains(.noOut), let interval = view.records.number(.downOutInterval) ?? started else { return [:] }
+        let kept = Set(view.records.keptIn.flatMap { view.map.osds(called: $0) ?? [] })
+        return view.watch.downSince.filter { !kept.contains($0.key) && !view.isUnderMaintenance($0.key) }
+            .mapValues { interval - min(interval, (view.nowMilliseconds - $0) / 1000) }.filter { $0.value > 0 }
+    }
+
     /// The images that serving gateways report, the busiest first.
-    fileprivate var imagesInUse: [Overview.Image] {
+    private static func imagesInUse(_ gateways: GatewayTracker) -> [Overview.Image] {
         var images: [Name: Overview.Image] = [:]
         for (name, gateway) in gateways.seen where gateways.timeSinceReport(of: name) == nil {
             for load in gateway.report.loads {

@@ -252,7 +252,7 @@ extension FileSystemRecord {
 
 extension ClusterView {
     /// Nil if the rank has no server now.
-    fileprivate func state(ofRank number: Int, of fileSystem: FileSystemRecord) -> String? {
+    func state(ofRank number: Int, of fileSystem: FileSystemRecord) -> String? {
         let rank = fileSystem.ranks[number]
         guard let state = metadataServers.beacon(of: rank)?.state else { return nil }
         guard rank.isFormatted else { return "creating" }

@@ -1,6 +1,6 @@
 /// A host in the reply to `host ls`.
 package struct HostReport: Report, Hashable, Sendable {
-    package enum State: String, Codable, Sendable {
+    package enum State: String, Codable, CaseIterable, Sendable {
         /// All daemons of the host are up.
         case up
         case partlyDown = "partly down"

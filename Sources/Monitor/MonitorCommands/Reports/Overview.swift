@@ -2,6 +2,9 @@ import Wire
 
 /// The reply to `overview`: a live summary of the cluster. `nacre top` and the web page display it.
 package struct Overview: Report, Hashable, Sendable {
+    /// The monitor command that returns only `images`.
+    package static let imagesCommand = "overview images"
+
     /// A host and its disks.
     package struct Host: Codable, Hashable, Sendable {
         /// Empty for OSDs that are in no host.
@@ -21,6 +24,10 @@ package struct Overview: Report, Hashable, Sendable {
         package var slow: String?
         /// Absent from monitors of earlier releases.
         package var disk: DiskLine?
+        /// The number of PGs that the OSD should hold.
+        package var pgs: Int?
+        /// When a down OSD will be marked out, so that recovery begins; absent if it stays in.
+        package var outInSeconds: UInt64?
     }
 
     /// An image that clients use through gateways.
@@ -65,6 +72,14 @@ package struct Overview: Report, Hashable, Sendable {
         /// The peak number of degraded or misplaced copies during the current recovery.
         package var recoveryPeak: UInt64
         package var versions: [String]
+        /// Which of `backups`, `mirror`, `s3` and `files` the cluster has. This and the following fields are absent from
+        /// monitors of earlier releases.
+        package var sections: [String]?
+        package var hosts: [HostReport]?
+        /// The hosts and OSDs that stay in while they are down.
+        package var noout: [String]?
+        /// The names of the running services, by kind.
+        package var services: [String: [String]]?
     }
 
     package struct Pool: Codable, Hashable, Sendable {
@@ -80,6 +95,13 @@ package struct Overview: Report, Hashable, Sendable {
         /// What compression has saved in all copies, and what it has to do; absent for a pool without it.
         package var savedBytes: UInt64?
         package var pendingBytes: UInt64?
+        /// These are absent from monitors of earlier releases. A quota of 0 is none.
+        package var minSize: UInt8?
+        package var objects: UInt64?
+        package var quotaBytes: UInt64?
+        package var quotaObjects: UInt64?
+        /// False while some PGs have not reported, so that `stored` and `objects` are too low.
+        package var isComplete: Bool?
     }
 }
 
@@ -97,7 +119,7 @@ package enum ImageOrder: Character, CaseIterable, Sendable {
         }
     }
 
-    fileprivate func sorted(_ images: [Overview.Image]) -> [Overview.Image] {
+    package func sorted(_ images: [Overview.Image]) -> [Overview.Image] {
         images.sorted { (sortKey($1), $0.image) < (sortKey($0), $1.image) }
     }
 }
