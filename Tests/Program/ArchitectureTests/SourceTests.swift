@@ -27,7 +27,8 @@ import Testing
     private static let packageModules: Set<String> = [
         "BackupCommands", "BackupFormat", "Backups", "BuiltInClasses", "CSICommands", "CSIController", "CSINode",
         "CSIVolumes", "CSIWire", "CephClasses", "ClassLoader", "CommandSupport", "Commands", "Console", "Daemons",
-        "GRPC", "ImageCommands", "KernelMapping", "Reports", "S3Commands", "StoreCheck",
+        "Dashboard", "DashboardCommands", "DashboardServer", "DashboardViews", "GRPC", "ImageCommands", "KernelMapping",
+        "PageFiles", "Reports", "S3Commands", "StoreCheck", "Viewers",
     ]
 
     /// Only the libraries and the data path need `public`.
@@ -79,7 +80,7 @@ import Testing
     /// Deriving a command's name from its type takes 0.1 ms. For all commands, that would be a third of the program's start.
     @Test func everyCommandDeclaresItsName() {
         let modules: Set<String?> = [
-            "BackupCommands", "CSICommands", "Commands", "Console", "ImageCommands", "S3Commands",
+            "BackupCommands", "CSICommands", "Commands", "Console", "DashboardCommands", "ImageCommands", "S3Commands",
         ]
         for file in tree.files where modules.contains(file.module) {
             for match in file.lines.joined(separator: " ").matches(of: #/CommandConfiguration\(\s*(\w+)/#) {
