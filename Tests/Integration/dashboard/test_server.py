@@ -1,0 +1,243 @@
+"""HTTPS, logins and sessions."""
+
+import contextlib
+import errno
+import hashlib
+import http.client
+import socket
+import ssl
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from harness.certificates import Authority
+from harness.dashboard import PASSWORD, Client, Dashboard
+from harness.garbage import send_garbage
+from harness.manual import Page, Shells
+from harness.processes import TIMEOUT, wait_until
+
+soak = pytest.mark.soak("dashboard")
+
+
+def session_status(client, **headers):
+    return client.request("GET", "/api/session", headers=headers).status
+
+
+def test_other_sites_cannot_use_a_session(dashboard):
+    browser = dashboard.anonymous
+    cookie, *attributes = browser.attempt_login("admin").headers["Set-Cookie"].split("; ")
+    assert cookie.startswith("__Host-")
+    assert {"Secure", "HttpOnly", "SameSite=Strict"} <= set(attributes)
+    own = {"Cookie": f"other=1; {cookie}", "Origin": dashboard.url}
+    for headers, status in [
+        ({"Cookie": cookie}, 403),
+        (own | {"Origin": "https://other.example"}, 403),
+        (own | {"Origin": f"https://{dashboard.host}:7480"}, 403),
+        (own | {"Origin": "null"}, 403),
+        (own | {"Sec-Fetch-Site": "same-site"}, 403),
+        (own | {"Host": "other.example", "Origin": "https://other.example"}, 421),
+    ]:
+        assert browser.request("DELETE", "/api/session", headers=headers).status == status, headers
+    form = {"Content-Type": "text/plain"}
+    assert browser.request("POST", "/api/session", {"name": "admin", "password": PASSWORD}, form).status == 415
+
+    link = {"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate"}
+    page = browser.request("GET", "/", headers=link)
+    assert page.status == 200
+    assert {"default-src 'none'", "frame-ancestors 'none'"} <= set(page.headers["Content-Security-Policy"].split("; "))
+    assert session_status(browser, Cookie=cookie, **link) == 403
+
+    assert session_status(browser, Cookie=cookie) == 200
+    assert browser.request("DELETE", "/api/session", headers=own).status == 200
+    assert session_status(browser, Cookie=cookie) == 401
+
+
+def test_session_ends_with_its_password_and_its_key(dashboard):
+    anna = dashboard.add_user("anna", mon="allow r")
+    dashboard.cluster.nacre("auth", "caps", "client.anna", "mon", "allow rw")
+    assert session_status(anna) == 200
+    dashboard.set_password("anna", password="ein Schlüssel")
+    assert session_status(anna) == 401
+    assert dashboard.anonymous.attempt_login("anna").status == 401
+    anna = dashboard.login("anna", "ein Schlüssel")
+    dashboard.cluster.nacre("auth", "rm", "client.anna")
+    assert session_status(anna) == 401
+
+
+def test_parallel_failed_logins_are_throttled(dashboard):
+    dashboard.add_user("ben", mon="allow r")
+    stranger = Client(dashboard, source="127.0.0.2")
+    with ThreadPoolExecutor(10) as threads:
+        responses = list(threads.map(lambda _: stranger.attempt_login("ben", "wrong"), range(10)))
+    assert sorted(response.status for response in responses) == [401] * 5 + [429] * 5
+    assert all(int(response.headers["Retry-After"]) > 0 for response in responses if response.status == 429)
+    assert stranger.attempt_login("nobody").body in [response.body for response in responses]
+    dashboard.login("ben")
+
+
+def exchange(dashboard, data):
+    """Sends bytes within TLS, and reads until the server closes the connection."""
+    with contextlib.closing(dashboard.anonymous.connect()) as connection:
+        connection.send(data)
+        return b"".join(iter(lambda: connection.sock.recv(65536), b""))
+
+
+@soak
+def test_unusual_requests(dashboard):
+    start = b"GET / HTTP/1.1\r\nHost: localhost\r\n"
+    assert exchange(dashboard, (start + b"\r\n") * 99 + start + b"Connection: close\r\n\r\n").count(b" 200 OK") == 100
+    assert exchange(dashboard, b"HEAD / HTTP/1.0\r\nHost: localhost\r\n\r\n").endswith(b"\r\n\r\n")
+    for data, status in [
+        (start + b"\r\nnonsense\r\n\r\n", b"200"),
+        (start + b"Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n", b"200"),
+        (start + b"Host: second\r\nConnection: close\r\n\r\n", b"400"),
+        (start + b"Transfer-Encoding: chunked\r\n\r\nnonsense\r\n", b"400"),
+        (start + b"A: b\r\n" * 200 + b"\r\n", b"400"),
+        (b"GET / HTTP/1.0\r\n\r\n", b"400"),
+        (b"nonsense\r\n\r\n", b"400"),
+    ]:
+        assert exchange(dashboard, data).split()[1] == status, data
+    assert dashboard.anonymous.request("POST", "/api/session", b" " * 100_000).status == 413
+
+    with contextlib.closing(http.client.HTTPConnection(dashboard.host, dashboard.port, timeout=TIMEOUT)) as plain:
+        for path, status in ("/", 307), ("/api/session", 400):
+            plain.request("GET", path, headers={"Authorization": f"Bearer {dashboard.admin.token}"})
+            response = plain.getresponse()
+            assert (response.status, response.headers["Location"]) == (status, dashboard.url + "/")
+            response.read()
+
+    send_garbage(dashboard.port)
+    dashboard.login("admin")
+
+
+@soak
+def test_idle_connections_are_limited_and_closed(dashboard):
+    address, client = (dashboard.host, dashboard.port), Client(dashboard, source="127.0.0.3")
+    with contextlib.ExitStack() as stack:
+        idle = [stack.enter_context(socket.create_connection(address, 300, (client.source, 0))) for _ in range(128)]
+        with pytest.raises((ConnectionError, ssl.SSLError)):
+            session_status(client)
+        assert dashboard.is_listening()
+        assert all(connection.recv(1) == b"" for connection in idle)
+    assert session_status(client) == 401
+
+
+@soak
+def test_certificates_are_replaced_while_sessions_stay(own_cluster, workspace):
+    dashboard, authority = Dashboard(own_cluster(1, osds=1)), Authority(workspace)
+    admin, generated = dashboard.admin, dashboard.certificate.read_text()
+    fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(generated)).hexdigest()
+    assert dashboard.enable()["certificate"]["fingerprint"] == fingerprint
+
+    assert "--hostname" in admin.request("GET", "/", headers={"Host": "nacre.example"}).json["error"]
+    dashboard.enable("--hostname", "Nacre.example", "--hostname", "fd00::1")
+    assert session_status(admin, Host="nacre.example") == 200
+
+    combined = workspace / "combined.pem"
+    parts = ("server-key", "server-cert", "ca-cert")
+    combined.write_text("".join((authority.pki / f"{part}.pem").read_text() for part in parts))
+    dashboard.enable("--certificate", combined)
+    assert "PRIVATE" not in dashboard.certificate.read_text()
+    assert not dashboard.enable()["certificate"]["generated"]
+    dashboard.certificate.write_text((authority.pki / "ca-cert.pem").read_text())
+    assert (session_status(admin), session_status(admin, Host="nacre.example")) == (200, 421)
+
+    # A generated certificate near its end is renewed, with its names.
+    names = ("-subj", "/CN=Nacre dashboard", "-addext", "subjectAltName=IP:127.0.0.1,IP:fd00::1,DNS:old.example")
+    authority.openssl("req", "-x509", "-key", "pki/server-key.pem", *names, "-days", 2, "-out", "old.pem")
+    old = dashboard.enable("--certificate", "old.pem", "--private-key", "pki/server-key.pem")["certificate"]
+    new = dashboard.enable()["certificate"]
+    assert new["expires"] > old["expires"]
+    assert set(old["names"]) <= set(new["names"])
+    assert session_status(admin, Host="old.example") == 200
+
+
+@soak
+def test_bad_input_changes_nothing(dashboard, workspace):
+    authority = Authority(workspace)
+    certificate, key = authority.pki / "server-cert.pem", authority.pki / "server-key.pem"
+    authority.openssl("pkey", "-in", key, "-aes128", "-passout", "pass:secret", "-out", "encrypted")
+    authority.openssl("x509", "-in", certificate, "-signkey", key, "-days", -1, "-out", "expired")
+    before = dashboard.command("status")
+    for options, words in [
+        (("--port", 0), "1 to 65535"),
+        (("--hostname", "a,DNS:b"), "give a DNS name"),
+        (("--private-key", key), "needs --certificate"),
+        (("--certificate", certificate, "--hostname", "a"), "leave out"),
+        (("--certificate", key), "has no certificate"),
+        (("--certificate", certificate), "no unencrypted key"),
+        (("--certificate", certificate, "--private-key", workspace / "encrypted"), "no unencrypted key"),
+        (("--certificate", certificate, "--private-key", authority.pki / "client-key.pem"), "mismatch"),
+        (("--certificate", workspace / "expired", "--private-key", key), "certificate"),
+    ]:
+        assert words in dashboard.command.error("enable", *options, status=errno.EINVAL)
+    for password in "", "short", "two\nlines here", "x" * 257:
+        (workspace / "password").write_text(password)
+        assert "8 to 256" in dashboard.command.error("user", "set", "admin", "-i", workspace / "password")
+    assert dashboard.command("status") == before
+
+
+@soak
+def test_enabling_and_disabling(own_cluster, workspace):
+    cluster = own_cluster(1, osds=1, encrypted=False)
+    assert "`nacre auth enable`" in cluster.nacre.error("dashboard", "enable", status=errno.EPERM)
+    assert "`nacre dashboard enable`" in cluster.nacre.error("dashboard", "certificate", status=errno.ENOENT)
+    dashboard = Dashboard(cluster)
+    admin = dashboard.admin
+    port = int(workspace.address().rsplit(":", 1)[1])
+    with socket.create_server((dashboard.host, port)):
+        assert "no monitor answers" in dashboard.command.error("enable", "--port", port)
+        assert not dashboard.is_listening()
+    dashboard.port = port
+    wait_until("the monitor takes the port", dashboard.is_listening)
+    assert session_status(admin) == 200
+
+    dashboard.command("disable")
+    assert not dashboard.is_listening()
+    dashboard.enable()
+    assert session_status(admin) == 401
+    cluster.restart("mon.a")
+    admin = dashboard.login("admin")
+    dashboard.command("user", "rm", "admin")
+    assert session_status(admin) == 401
+    assert "`nacre dashboard user set admin`" in dashboard.command("status")
+    dashboard.set_password("admin")
+    dashboard.login("admin")
+
+
+@soak
+def test_cluster_on_loopback_opens_to_a_desk(hosts):
+    host, desk, _ = hosts
+    host.up()
+    host.nacre("auth", "enable", "--keyring", host.path / "keyring")
+    fetch = ("curl", "--noproxy", "*", "--fail", "--insecure", f"https://{host.address}:8443")
+    assert "--listen all" in host.nacre("dashboard", "enable")
+    assert not desk.run.succeeds(*fetch)
+    assert f"https://{host.name}:8443" in host.nacre("dashboard", "enable", "--listen", "all")
+    wait_until("the desk reaches the page", lambda: desk.run.succeeds(*fetch))
+
+
+@soak
+def test_manual_on_every_host_and_without_a_quorum(hosts, workspace):
+    hosts.start()
+    first, shells = hosts[0], Shells()
+    first.nacre("osd", "pool", "create", "vms", 8)
+    first.nacre("rbd", "pool", "init", "vms")
+    shells.add("", first.run, first.nacre.env | {"no_proxy": "*"})
+    (workspace / "login.json").write_text(f'{{"name": "ben", "password": "{PASSWORD}"}}')
+    for block in Page("operate/dashboard.md").blocks("", "Users"):
+        for line in block:
+            shells[""](f"echo {PASSWORD} | {line}")
+
+    def script(host):
+        return Page("operate/dashboard.md", {"10.0.0.1": host.address, "vm1": host.name}).blocks("The API")[0]
+
+    for host in hosts:
+        shells[""]("\n".join(["set -e", *script(host)]))
+    wait_until("the images exist", lambda: first.nacre.lines("rbd", "ls", "vms") == [host.name for host in hosts])
+
+    for host in hosts:
+        host.process.kill()
+    first.up(wait=False)
+    login = f"curl --fail --cacert nacre.pem --json @login.json https://{first.address}:8443/api/session"
+    wait_until("a lone monitor accepts logins", lambda: shells[""].succeeds(login))
+    first.process.kill()
