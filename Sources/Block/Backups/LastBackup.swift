@@ -39,6 +39,7 @@ extension ClusterImage {
         guard await pool.level.supports(.dashboard) else { return }
         let note = head.map { LastBackup(target: targetName, name: $0.name, time: $0.snapshotTime ?? $0.time).json() }
         let entry = KeyValue(Images.annotationKey(LastBackup.prefix + targetName), note ?? .empty)
-        _ = try? await images.performGuarded([.assertExists, .setOmap(entries: [entry])], on: info.headerObject, info.name)
+        _ = try? await images.performGuarded(
+            [.assertExists, .setOmap(entries: [entry])], on: info.headerObject, info.name)
     }
 }

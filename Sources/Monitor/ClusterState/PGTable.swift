@@ -30,6 +30,15 @@ package struct PGTable {
         return pool[Int(group.seed)]
     }
 
+    /// How many PGs of these pools each OSD should hold.
+    package func copyCounts(in pools: [PoolID]) -> [OSDID: Int] {
+        var counts: [OSDID: Int] = [:]
+        for pg in pools.compactMap({ pgs[$0] }).joined() {
+            for osd in pg.wanted where osd != .none { counts[osd, default: 0] += 1 }
+        }
+        return counts
+    }
+
     /// Updates the table for a new map. Only PGs that the change may have moved are mapped again.
     package mutating func handleMapChange(_ map: OSDMap, after before: OSDMap, _ increment: OSDMap.Increment) {
         guard increment.mayMoveGroups(after: before) else { return }

@@ -14,7 +14,7 @@ package struct ClusterView {
     /// Records that only monitors see.
     package let records: MonitorRecords
     /// Returns this many random bytes that cannot be predicted.
-    package let unguessable: (Int) -> Bytes
+    package fileprivate(set) var unguessable: (Int) -> Bytes
     /// Connected OSDs that have confirmed that they have their key.
     package let osdsWithKey: () -> Set<OSDID>
     /// The format levels that connected OSDs and clients can read.
@@ -24,7 +24,7 @@ package struct ClusterView {
     /// The monitors; empty when only one is simulated.
     package let quorum: [QuorumMember]
     /// Reads the encoded first map.
-    package let firstMap: () -> Bytes
+    package fileprivate(set) var firstMap: () -> Bytes
     /// Lines of the cluster log that are in no epoch yet.
     package let lines: [LogLine]
     /// The reports of gateways.
@@ -95,4 +95,15 @@ package struct ClusterView {
 
     /// All PGs in order.
     package var allStates: [PGState] { PGStates(map, pgs, watch).all }
+}
+
+/// A view that another thread may read. It has only values, and no way to call the monitor's process.
+package struct DetachedView: @unchecked Sendable {
+    package private(set) var view: ClusterView
+
+    package init(_ view: ClusterView) {
+        self.view = view
+        self.view.unguessable = { _ in preconditionFailure("a query in the background makes a key") }
+        self.view.firstMap = { preconditionFailure("a query in the background reads the store") }
+    }
 }

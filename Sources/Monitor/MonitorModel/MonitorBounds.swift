@@ -7,6 +7,8 @@ package enum MonitorBounds {
     /// The maximum number of changes queued while an epoch is being stored. Further commands are refused, and can be
     /// retried.
     package static let waitingChanges = 4096
+    /// The maximum number of requests that wait for a query in the background.
+    package static let waitingQueries = 1024
     /// The maximum number of OSD and client events that wait for a leader. A client that exceeds this is disconnected.
     package static let waitingEvents = 65536
     /// The maximum size of the input files of queued commands, in bytes. Further commands are refused, and can be

@@ -117,7 +117,8 @@ package struct UsageHistory {
             case .month: (Self.storedDays * Self.day, Self.hour, hourly.refined(with: day))
             }
         return Series(
-            time: now, seconds: seconds, step: step, samples: samples.filter { $0.time <= now && now - $0.time <= seconds })
+            time: now, seconds: seconds, step: step,
+            samples: samples.filter { $0.time <= now && now - $0.time <= seconds })
     }
 
     /// Writes the records that have changed. Record keys are reused cyclically, so the number of records is bounded.

@@ -75,7 +75,9 @@ private struct ImageParts {
     let images: Images
     let viewer: Viewer
 
-    private func read<Part: Sendable>(_ body: @escaping @Sendable (ImageInfo) async throws -> Part) async -> Reading<Part> {
+    private func read<Part: Sendable>(_ body: @escaping @Sendable (ImageInfo) async throws -> Part) async -> Reading<
+        Part
+    > {
         await viewer.read("image '\(spec)'") { try await body(try await images.info(spec.image)) }
     }
 
@@ -87,7 +89,8 @@ private struct ImageParts {
                 features: ImageFeature.all(in: ImageFeature.reported(for: header.features)).map(\.name),
                 parent: try await parent(of: info), owner: header.owner?.name,
                 snapshots: header.visibleSnapshots.map {
-                    .init(name: $0.name, size: $0.size.rawValue, created: $0.created.seconds, isProtected: $0.isProtected)
+                    .init(
+                        name: $0.name, size: $0.size.rawValue, created: $0.created.seconds, isProtected: $0.isProtected)
                 })
         }
     }

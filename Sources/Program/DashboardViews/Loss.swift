@@ -19,19 +19,26 @@ package enum Loss {
         }
     }
 
-    package static func ofRemoving(trashed id: String, in place: PoolSpec, for viewer: Viewer) async throws -> [String] {
+    package static func ofRemoving(trashed id: String, in place: PoolSpec, for viewer: Viewer) async throws -> [String]
+    {
         try await describe("'\(id)' in the trash of '\(place)'", in: place, viewer) { images in
             let name = try await images.trashEntry(id).name
-            guard let header = try await images.trashedHeader(id) else { return ["The data of \(name) is gone already."] }
+            guard let header = try await images.trashedHeader(id) else {
+                return ["The data of \(name) is gone already."]
+            }
             let info = ImageInfo(name: name, id: id, header: header)
-            return ["All data of \(place)/\(name) (\(contents(of: info))) is lost.", try await backup(of: info, images)]
+            return [
+                "All data of \(place)/\(name) (\(contents(of: info))) is lost.", try await backup(of: info, images),
+            ]
         }
     }
 
     package static func ofRollback(to spec: ImageSpec, for viewer: Viewer) async throws -> [String] {
         try await describe("the changes since '\(spec)'", in: spec.place, viewer) { images in
             let info = try await images.info(spec.image), snapshot = try images.find(spec.snapshot ?? "", info)
-            let (size, formerSize) = (TextFormat.bytes(info.header.size.rawValue), TextFormat.bytes(snapshot.size.rawValue))
+            let (size, formerSize) = (
+                TextFormat.bytes(info.header.size.rawValue), TextFormat.bytes(snapshot.size.rawValue)
+            )
             return [
                 "All that was written to \(spec.place)/\(spec.image) since \(time(snapshot.created.seconds)) is lost.",
                 info.header.size == snapshot.size ? nil : "Its size changes from \(size) to \(formerSize).",
@@ -53,7 +60,8 @@ package enum Loss {
     }
 
     private static func describe(
-        _ subject: String, in place: PoolSpec, _ viewer: Viewer, _ body: @escaping @Sendable (Images) async throws -> [String?]
+        _ subject: String, in place: PoolSpec, _ viewer: Viewer,
+        _ body: @escaping @Sendable (Images) async throws -> [String?]
     ) async throws -> [String] {
         let images = try await viewer.images(in: place)
         let reading = try await viewer.read(subject) { try await body(images) }.requireAccessible()
@@ -62,7 +70,8 @@ package enum Loss {
 
     private static func contents(of info: ImageInfo) -> String {
         let count = info.header.visibleSnapshots.count
-        return TextFormat.bytes(info.header.size.rawValue) + (count == 0 ? "" : ", \(count) snapshot\(count == 1 ? "" : "s")")
+        return TextFormat.bytes(info.header.size.rawValue)
+            + (count == 0 ? "" : ", \(count) snapshot\(count == 1 ? "" : "s")")
     }
 
     private static func backup(of info: ImageInfo, _ images: Images) async throws -> String {
@@ -73,7 +82,8 @@ package enum Loss {
     private static func users(of info: ImageInfo, _ images: Images) async throws -> String? {
         let watchers = Array(try await images.watchers(of: info).prefix(4))
         guard !watchers.isEmpty else { return nil }
-        return "It is in use by \(await images.describeWatchers(watchers, ofHeader: info.id, info.name)): close it there first."
+        return
+            "It is in use by \(await images.describeWatchers(watchers, ofHeader: info.id, info.name)): close it there first."
     }
 
     private static func time(_ seconds: some BinaryInteger) -> String {

@@ -37,9 +37,11 @@ package struct SchedulesView: Report, Sendable {
         }
     }
 
-    private static func snapshotSchedules(in place: PoolSpec, _ images: Images) async throws -> [SnapshotScheduleStatus] {
+    private static func snapshotSchedules(in place: PoolSpec, _ images: Images) async throws -> [SnapshotScheduleStatus]
+    {
         try await SnapshotSchedules(images).list().concurrentMap {
-            SnapshotScheduleStatus(ScheduleTarget(place, $0.subject), $0, try await SnapshotSchedules(images).kept(by: $0))
+            SnapshotScheduleStatus(
+                ScheduleTarget(place, $0.subject), $0, try await SnapshotSchedules(images).kept(by: $0))
         }
     }
 

@@ -28,7 +28,8 @@ package actor SharedReads {
         let key = Key(subject: Name(subject), type: ObjectIdentifier(Value.self))
         if running[key] == nil, running.count < limit { running[key] = Task { try await run(key, operation) } }
         do {
-            if let task = running[key], let result = try await withTimeout(timeout, then: .abandon, { try await task.value }),
+            if let task = running[key],
+                let result = try await withTimeout(timeout, then: .abandon, { try await task.value }),
                 let value = result as? Value
             {
                 return Reading(value)

@@ -27,7 +27,8 @@ package actor ViewerPool {
 
     package func viewer(as key: Keyring.Entry?, at monitors: [Endpoint]) async throws(CommandError) -> Viewer {
         guard connections[key] != nil || connections.count < limit else {
-            throw CommandError(errno: EBUSY, "\(limit) viewers are connected, which is the limit: try again in a minute")
+            throw CommandError(
+                errno: EBUSY, "\(limit) viewers are connected, which is the limit: try again in a minute")
         }
         let viewer = connections[key]?.viewer ?? Task { try await connect(as: key, to: monitors) }
         connections[key] = Connection(viewer: viewer, lastUse: .now)

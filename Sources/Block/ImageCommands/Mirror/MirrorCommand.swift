@@ -36,7 +36,9 @@ struct MirrorCommand: AsyncParsableCommand {
 
 extension Cluster {
     /// Runs `body` with the mirror of a pool or namespace.
-    package func withMirror<Result>(in location: PoolSpec, _ body: (PoolMirror) async throws -> Result) async throws -> Result {
+    package func withMirror<Result>(in location: PoolSpec, _ body: (PoolMirror) async throws -> Result) async throws
+        -> Result
+    {
         let pool = try await existingPool(location)
         let connections = SiteConnections(pool)
         do {

@@ -13,9 +13,12 @@ final class BackgroundQuery {
 
     init(_ process: any MonitorEnvironment) { self.process = process }
 
-    func submit(_ request: CommandRequest, from session: SessionID, _ read: @escaping CommandTable.Read, _ view: ClusterView) {
+    func submit(
+        _ request: CommandRequest, from session: SessionID, _ read: @escaping CommandTable.Read, _ view: ClusterView
+    ) {
         guard waiting.count < MonitorBounds.waitingQueries else {
-            let reply = CommandReply(number: request.number, errno: Errno.busy, message: "too many queries wait: try again")
+            let reply = CommandReply(
+                number: request.number, errno: Errno.busy, message: "too many queries wait: try again")
             return process.send(.commandReply(reply), to: session)
         }
         waiting.append((request.number, session))

@@ -25,6 +25,8 @@ extension MonitorCore {
             recordLockReport(request)
             switch CommandTable.find(request.words) {
             case .change: return submitAfterInspection(request, from: session)
+            case .read(let read) where request.words == ["overview"]:
+                return overview.submit(request, from: session, read, view)
             case .read(let read): reply = CommandTable.read(request, read, view)
             case .metadataServer: return relay(request, from: session)
             case nil: reply = CommandTable.unknown(request)

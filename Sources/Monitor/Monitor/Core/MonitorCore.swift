@@ -51,6 +51,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
     var rebalancing = RebalanceTracker()
     var arbiter = RoomArbiter()
     var usage: UsageHistory
+    lazy var overview = BackgroundQuery(process)
     private var lastTick: UInt64
     private var waiting: [Change] = []
     private var proposed: Proposal?

@@ -86,6 +86,9 @@ package protocol MonitorEnvironment: AnyObject {
     /// Writes a line to the daemon's log.
     func logNotice(_ line: String)
 
+    /// Computes a reply on another thread, and calls back on the loop. Without threads, it calls back at once.
+    func runInBackground(_ query: @escaping @Sendable () -> CommandReply, then done: @escaping (CommandReply) -> Void)
+
     /// Nil where no images exist, as in a simulation.
     var poolInspector: PoolInspector? { get }
 
@@ -97,6 +100,9 @@ package protocol MonitorEnvironment: AnyObject {
 
 extension MonitorEnvironment {
     package var poolInspector: PoolInspector? { nil }
+    package func runInBackground(
+        _ query: @escaping @Sendable () -> CommandReply, then done: @escaping (CommandReply) -> Void
+    ) { done(query()) }
     /// By default, there are no other monitors.
     package var monitors: [QuorumMember] { [] }
     package func isKnown(_ epoch: Epoch, by monitor: MonitorRecord) -> Bool { true }

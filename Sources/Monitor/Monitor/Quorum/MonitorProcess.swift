@@ -14,6 +14,8 @@ package protocol MonitorProcess: AnyObject {
     var diskFree: UInt8? { get }
     /// See `MonitorEnvironment.poolInspector`.
     var poolInspector: PoolInspector? { get }
+    /// See `MonitorEnvironment.runInBackground`.
+    func runInBackground(_ query: @escaping @Sendable () -> CommandReply, then done: @escaping (CommandReply) -> Void)
     /// Returns this many random bytes that cannot be predicted, for keys.
     func unguessable(_ count: Int) -> Bytes
 
@@ -43,6 +45,9 @@ extension MonitorProcess {
     /// There is no file system in a simulation.
     package var diskFree: UInt8? { nil }
     package var poolInspector: PoolInspector? { nil }
+    package func runInBackground(
+        _ query: @escaping @Sendable () -> CommandReply, then done: @escaping (CommandReply) -> Void
+    ) { done(query()) }
     package func decided(_ entries: [MapLogEntry]) {}
     package func callWebhook(_ request: WebhookRequest, then done: @escaping (String?) -> Void) {}
 }

@@ -429,6 +429,9 @@ extension QuorumMonitor: MonitorEnvironment {
     package var wallSeconds: UInt64 { process.wallSeconds }
     package func unguessable(_ count: Int) -> Bytes { process.unguessable(count) }
     package var poolInspector: PoolInspector? { process.poolInspector }
+    package func runInBackground(
+        _ query: @escaping @Sendable () -> CommandReply, then done: @escaping (CommandReply) -> Void
+    ) { process.runInBackground(query, then: done) }
     package var monitors: [QuorumMember] { quorum.reports }
     package func isKnown(_ epoch: Epoch, by monitor: MonitorRecord) -> Bool { quorum.isKnown(epoch, by: monitor) }
 

@@ -38,6 +38,9 @@ final class MonitorShell {
     private var keptKey: Bytes?
     private var webhookCall: Task<Void, Never>?
     private var webhookCallsEnded: EventLoopFuture<Void>?
+    private let queryQueue = DispatchQueue(label: "mon.queries")
+    /// Completes when all queries in the background have ended.
+    private var lastQuery: EventLoopFuture<Void>?
     private var isStopped = false
 
     init(
@@ -208,6 +211,15 @@ extension MonitorShell: MonitorProcess {
         webhookCallsEnded = result.futureResult.assumeIsolated().map { [weak self] failure in
             guard let self, !isStopped else { return }
             done(failure)
+            messenger?.requestTurnEnd()
+        }.nonisolated()
+    }
+
+    func runInBackground(_ query: @escaping @Sendable () -> CommandReply, then done: @escaping (CommandReply) -> Void) {
+        guard !isStopped else { return }
+        lastQuery = queryQueue.asyncWithFuture(eventLoop: loop, query).assumeIsolated().map { [weak self] reply in
+            guard let self, !isStopped else { return }
+            done(reply)
             messenger?.requestTurnEnd()
         }.nonisolated()
     }

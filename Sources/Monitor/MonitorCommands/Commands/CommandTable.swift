@@ -55,6 +55,7 @@ package enum CommandTable {
 
     private static let functions: [String: Function] = {
         var functions = ClusterCommands.others.merging(MirrorCommands.functions) { $1 }
+        functions.merge(OverviewCommands.functions) { $1 }
         for entry in (ClusterCommands.all + ClusterCommands.ofPeers).map({ $0.entry }) {
             for words in entry.spellings { functions[words] = entry.function }
         }

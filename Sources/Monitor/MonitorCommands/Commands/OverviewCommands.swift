@@ -28,7 +28,9 @@ enum OverviewCommands {
         UsageHistory.Series.command: .read(history),
     ]
 
-    private static func history(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    private static func history(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure)
+        -> CommandResult
+    {
         let name = try arguments.required("range")
         guard let range = UsageHistory.Range(rawValue: name) else {
             throw CommandFailure(EINVAL, "there is no range '\(Text.short(name))': give hour, day or month")
@@ -45,7 +47,8 @@ enum OverviewCommands {
                 name: pool.name, application: pool.application, size: pool.size, pgNum: pool.groupCount, stored: stored,
                 available: min(space.stats.maxAvail, quota == 0 ? .max : quota - min(quota, stored)),
                 dataShards: pool.erasure?.dataShards, savedBytes: compression?.savedBytes,
-                pendingBytes: compression?.pendingBytes, minSize: pool.minSize, objects: space.stats.objects, quotaBytes: quota,
+                pendingBytes: compression?.pendingBytes, minSize: pool.minSize, objects: space.stats.objects,
+                quotaBytes: quota,
                 quotaObjects: space.stats.quotaObjects, isComplete: view.contents(of: pool).isWhole)
         }
         let services = records.neededServices
@@ -85,7 +88,9 @@ enum OverviewCommands {
     /// For each down OSD that the monitors will mark out, the time until then.
     private static func secondsUntilOut(_ view: ClusterView) -> [OSDID: UInt64] {
         let started = view.started[DaemonOption.downOutInterval.name].flatMap { UInt64($0) }
-        guard !view.map.flags.contains(.noOut), let interval = view.records.number(.downOutInterval) ?? started else { return [:] }
+        guard !view.map.flags.contains(.noOut), let interval = view.records.number(.downOutInterval) ?? started else {
+            return [:]
+        }
         let kept = Set(view.records.keptIn.flatMap { view.map.osds(called: $0) ?? [] })
         return view.watch.downSince.filter { !kept.contains($0.key) && !view.isUnderMaintenance($0.key) }
             .mapValues { interval - min(interval, (view.nowMilliseconds - $0) / 1000) }.filter { $0.value > 0 }

@@ -77,9 +77,7 @@ extension ClusterView {
     /// How many bytes a pool can take before the first OSD is full, if new data is spread like its PGs, and does
     /// not compress.
     fileprivate func availableBytes(in pool: Pool) -> UInt64 {
-        var held: [OSDID: Int] = [:]
-        let all = pgs.pgs[pool.id] ?? []
-        for pg in all { for osd in pg.wanted where osd != .none { held[osd, default: 0] += 1 } }
+        let all = pgs.pgs[pool.id] ?? [], held = pgs.copyCounts(in: [pool.id])
         let limits = held.compactMap { osd, copies -> Double? in
             // An OSD that is down does not keep the others from storing data.
             guard let reported = watch.reports[osd]?.statistics else { return nil }

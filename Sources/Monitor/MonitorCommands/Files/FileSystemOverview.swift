@@ -36,7 +36,8 @@ package struct FileSystemOverview: Report, Sendable {
             let sums = record.ranks.allSatisfy { servers.beacon(of: $0) != nil } ? servers.statistics(of: record) : nil
             return FileSystem(
                 name: record.name, clients: sums?.clients, files: sums?.files, bytes: sums?.bytes,
-                pools: [record.dataPool, record.metadataPool].compactMap { view.map.pools[PoolID($0)]?.name }, ranks: ranks)
+                pools: [record.dataPool, record.metadataPool].compactMap { view.map.pools[PoolID($0)]?.name },
+                ranks: ranks)
         }
         standbys = servers.standbys(besides: records).map(\.name)
     }

@@ -31,6 +31,7 @@ import Wire
 /// | `fs/` + name | `FileSystemRecord` as JSON; from level 10 on |
 /// | `balancer` | `on` or `off`; from level 6 on |
 /// | `usage/hour/` or `usage/day/` + index | samples of `UsageHistory`; from level 6 on |
+/// | `usage-month/` + index | its hourly averages of one day; from level 11 on |
 /// | `osd-journal/` + OSD | the newest record that its journal had |
 /// | `estranged/` + OSD | an epoch in which its history differs from the monitors', for which it was refused |
 /// | `noout/` + OSD, bucket or class | empty; there while these OSDs stay in |

@@ -37,7 +37,9 @@ struct OverviewFetcher: Sendable {
             var images = ImageListing()
             for (pool, reading) in zip(pools, readings) {
                 if let listing = reading.value { images.append(listing) }
-                if reading.unknown != nil { images.append(ImageListing(problems: ["pool '\(pool)' has not answered yet"])) }
+                if reading.unknown != nil {
+                    images.append(ImageListing(problems: ["pool '\(pool)' has not answered yet"]))
+                }
             }
             return MetricsResponse(images.json(), type: "application/json")
         } catch {
