@@ -16,7 +16,7 @@ struct Route: Sendable {
     var parameters: [Parameter] = []
     /// The meaning of each successful status.
     var statuses = [200: "Done."]
-    let reply: any Decodable.Type
+    let reply: any (Decodable & Sendable).Type
     /// Tells this operation from others on the same path.
     var idSuffix = ""
     let handler: Handler
@@ -28,7 +28,7 @@ struct Route: Sendable {
     var id: String { String(path.dropFirst(Self.prefix.count)).replacing("/", with: "_") + idSuffix }
 
     /// A route that only reads.
-    static func get<Reply: Report>(
+    static func get<Reply: Report & Sendable>(
         _ path: String, _ summary: String, _ parameters: [Parameter] = [],
         read: @escaping @Sendable (Call) async throws -> Reply
     ) -> Route {
