@@ -13,6 +13,7 @@ from harness.certificates import Authority
 from harness.dashboard import PASSWORD, Client, Dashboard
 from harness.garbage import send_garbage
 from harness.manual import Page, Shells
+from harness.packages import need_packages
 from harness.processes import TIMEOUT, wait_until
 
 soak = pytest.mark.soak("dashboard")
@@ -218,6 +219,7 @@ def test_cluster_on_loopback_opens_to_a_desk(hosts):
 
 @soak
 def test_manual_on_every_host_and_without_a_quorum(hosts, workspace):
+    need_packages("jq")
     hosts.start()
     first, shells = hosts[0], Shells()
     first.nacre("osd", "pool", "create", "vms", 8)

@@ -96,7 +96,8 @@ import Wire
 
     /// The second vector of RFC 7914.
     @Test func storedHashHasItsOwnCost() throws {
-        let hash = try #require(PasswordHash(text: "scrypt:1024:16:TmFDbA==:/bq+HJ00cgB4VucZDQHp/nxq18vII3gw53N2Y0s3MWI="))
+        let hash = try #require(
+            PasswordHash(text: "scrypt:1024:16:TmFDbA==:/bq+HJ00cgB4VucZDQHp/nxq18vII3gw53N2Y0s3MWI="))
         #expect(hash.matches("password") && !hash.matches("Password") && !hash.matches(""))
     }
 
