@@ -25,9 +25,15 @@ def get_json(url):
         return json.load(response)
 
 
-def browser(workspace):
-    """Headless Chromium, which reaches only loopback."""
-    options = "--headless --no-sandbox --disable-gpu --disable-dev-shm-usage --window-size=1180,1000"
-    offline = ("--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")
+def chromium(workspace, reachable="127.0.0.1"):
+    """Headless Chromium, which reaches only this address."""
+    options = "--headless --no-sandbox --disable-gpu --disable-dev-shm-usage --window-size=1180,1000 --no-first-run"
+    offline = "--no-proxy-server --disable-background-networking --disable-component-update --disable-sync --no-pings"
+    rules = f"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE {reachable}"
     profile = f"--user-data-dir={workspace / 'browser'}"
-    return Command(workspace, "chromium", *options.split(), *offline, profile, "--virtual-time-budget=4000")
+    return Command(workspace, "chromium", *options.split(), *offline.split(), rules, profile)
+
+
+def browser(workspace):
+    """Chromium, which lets a page run for a while before it prints it."""
+    return chromium(workspace).extended("--virtual-time-budget=4000")

@@ -11,8 +11,8 @@ import {backupSchedules, targetOptions} from './schedules.js';
 
 export function backUpAction(image) {
   if (!readOverview().value?.details.sections.includes('backups')) return null;
-  const schedules = read('api/schedules', {pool: image.split('/')[0]}, 60);
-  return action('Back up', 'backup/create', {image}, targetOptions(schedules.value?.targets));
+  const {value, unknown} = read('api/schedules', {pool: image.split('/')[0]}, 60);
+  return (value || unknown) && action('Back up', 'backup/create', {image}, targetOptions(value?.targets));
 }
 
 export function backupsScreen() {

@@ -1,0 +1,372 @@
+"""The dashboard in Chromium. The tests do each task on the page, and check its effect with the commands."""
+
+import contextlib
+import re
+
+import nbd
+import pytest
+from harness.browser import Browser, Tab
+from harness.dashboard import PASSWORD
+from harness.disks import MIB, random_bytes, wait_until_closed
+from harness.processes import wait_until
+from harness.s3 import S3Gateway
+from harness.sites import Sites, wait_for_copy
+
+pytestmark = pytest.mark.soak("dashboard")
+
+MARKUP = "<img src=x onerror=a()> &amp;+#?%é"
+
+
+@pytest.fixture(scope="module")
+def cluster(dashboard):
+    dashboard.cluster.create_pool("vms")
+    dashboard.cluster.nacre("backup", "target", "add", "nas", dashboard.cluster.path / "nas")
+    wait_until("the dashboard listens", dashboard.is_listening)
+    return dashboard.cluster
+
+
+@pytest.fixture(scope="module")
+def browser(cluster):
+    with contextlib.closing(Browser(cluster.workspace)) as browser:
+        yield browser
+
+
+@pytest.fixture
+def visitor(browser, dashboard):
+    """A tab that shows the login."""
+    browser.errors.clear()
+    browser.call("Storage.clearCookies")
+    with contextlib.closing(Tab(browser, dashboard.url)) as tab:
+        tab.visit()
+        yield tab
+    assert not browser.errors
+
+
+@pytest.fixture
+def tab(visitor):
+    visitor.log_in("admin")
+    return visitor
+
+
+def section(name):
+    return f"section[aria-label='{name}']"
+
+
+def write(cluster, image, data):
+    cluster.write_image(image, data)
+    wait_until_closed(cluster.rbd, image)
+
+
+@pytest.mark.core
+def test_life_of_an_image_whose_name_is_markup(cluster, tab):
+    image, data = f"vms/{MARKUP}", random_bytes(MIB)
+    tab.click("Create image")
+    tab.fill(image="vms/new", size="1M")
+    tab.shows("nacre rbd create vms/new --size=1M", within="dialog")
+    tab.finish()
+    write(cluster, "vms/new", data)
+    cluster.rbd("rename", "vms/new", image)
+
+    tab.click("Images")
+    tab.click(image)
+    tab.change("Take snapshot", snapshot="<b>first")
+    tab.change("Grow", size="2M")
+    assert cluster.rbd.json("info", image)["size"] == 2 * MIB
+
+    tab.click("Roll back", near="<b>first")
+    tab.shows("lost", within="dialog .check")
+    tab.fill(confirm="another")
+    assert tab.evaluate("document.querySelector('dialog .primary').disabled")
+    tab.finish(confirm=MARKUP)
+    assert cluster.content(image) == data
+
+    tab.change("Clone", destination="vms/copy")
+    assert cluster.content("vms/copy") == data
+    tab.shows("vms/copy", within=section("Clones"))
+
+    tab.change("Move to trash", confirm=MARKUP)
+    assert [entry["name"] for entry in cluster.rbd.json("trash", "ls", "vms")] == [MARKUP]
+    tab.change("Restore", near=MARKUP)
+    assert MARKUP in cluster.rbd.json("ls", "vms")
+
+    tab.click("Log")
+    tab.shows(MARKUP, "admin", "rbd snap rollback")
+    assert tab.evaluate("document.images.length") == 0
+
+
+def test_flatten_and_delete(cluster, tab):
+    cluster.create_image("vms/base", "1M")
+    cluster.rbd("snap", "create", "vms/base@gold")
+    cluster.rbd("clone", "vms/base@gold", "vms/child")
+    tab.visit("image", name="vms/child")
+    tab.shows("vms/base@gold")
+    tab.change("Flatten")
+    assert "parent" not in cluster.rbd.json("info", "vms/child")
+    tab.visit("image", name="vms/base")
+    tab.change("Delete", near="gold", confirm="gold")
+    assert cluster.rbd.json("snap", "ls", "vms/base") == []
+    image_id = cluster.rbd.json("info", "vms/base")["id"]
+    tab.change("Move to trash", confirm="base")
+    tab.change("Delete", near=image_id, confirm=image_id)
+    assert cluster.rbd.json("trash", "ls", "vms") == []
+
+
+def test_image_shows_its_user_and_a_refusal(cluster, tab):
+    handle = nbd.NBD()
+    handle.connect_uri(cluster.create_image("vms/used", "2M"))
+    tab.visit("image", name="vms/used")
+    tab.shows("nbd@", within="dl")
+    tab.click("Grow")
+    tab.submit(size="1M")
+    tab.shows("shrink", within="dialog .error")
+    assert cluster.rbd.json("info", "vms/used")["size"] == 2 * MIB
+    handle.shutdown()
+
+
+def test_back_up_and_restore(cluster, tab):
+    cluster.create_image("vms/saved", "1M")
+    write(cluster, "vms/saved", data := random_bytes(MIB))
+    tab.visit("image", name="vms/saved")
+    tab.change("Back up", target="nas")
+    assert len(cluster.nacre.json("backup", "ls", "nas", "vms/saved")) == 1
+    tab.shows("ago, in nas", within="dl")
+    tab.click("nas")
+    tab.change("Restore")
+    assert cluster.content("vms/saved-restored") == data
+
+
+@pytest.mark.parametrize(
+    ("heading", "command", "fields"),
+    [("Snapshots", "rbd snap", {}), ("Backups", "backup", {"target": "nas", "verify": "4w", "keep_removed": "36h"})],
+)
+def test_editing_a_schedule_keeps_its_other_values(cluster, tab, heading, command, fields):
+    listing = cluster.nacre.extended(*command.split(), "schedule", "ls", "--pool", "vms")
+    tab.click("Schedules")
+    tab.change("Add schedule", near=heading, pool="vms", interval="52w", start="02:30", keep="7d,4w", **fields)
+    (added,) = listing.json()
+    assert added["keep"] == "7d,4w"
+    tab.change("Edit", keep="3d")
+    assert listing.json() == [added | {"keep": "3d"}]
+    tab.change("Remove")
+    assert listing.json() == []
+
+
+def test_schedule_of_the_trash(cluster, tab):
+    listing = cluster.rbd.extended("trash", "purge", "schedule", "ls", "--pool", "vms")
+    tab.click("Schedules")
+    tab.change("Add schedule", near="trash", pool="vms", interval="52w", start="03:00")
+    assert listing.json()
+    tab.change("Remove")
+    assert not listing.json()
+
+
+def test_pool_and_quota(cluster, tab):
+    tab.change("Create pool", pool="<i>", copies=2)
+    assert cluster.nacre.json("osd", "pool", "get", "<i>", "size")["size"] == 2
+    tab.click("<i>")
+    tab.change("Set quota", value="3G")
+    assert cluster.nacre.json("osd", "pool", "get-quota", "<i>")["quota_max_bytes"] == 3 << 30
+    tab.shows("3 GiB\nquota")
+
+
+def test_disk_maintenance_mute_and_drain(cluster, tab):
+    def host():
+        return next(each for each in cluster.nacre.json("host", "ls") if each["host"] == "shelf")
+
+    cluster.add_osd()
+    cluster.nacre("osd", "crush", "move", "osd.3", "host=shelf", "root=default")
+    tab.click("osd.3")
+    for label, count in ("Mark out", 3), ("Mark in", 4):
+        tab.change(label)
+        assert cluster.nacre.json("osd", "stat")["num_in_osds"] == count
+
+    tab.click("shelf")
+    tab.change("Start maintenance")
+    tab.click("Overview")
+    tab.shows("shelf in maintenance")
+    for label, is_muted in ("Mute", True), ("Unmute", False):
+        tab.change(label, near="OSD_FLAGS")
+        assert cluster.health_checks()["OSD_FLAGS"]["muted"] == is_muted
+    tab.click("shelf")
+    tab.change("End maintenance")
+    assert "OSD_FLAGS" not in cluster.health_checks()
+
+    tab.change("Drain", confirm="shelf")
+    assert host()["state"] == "drained"
+    tab.change("Undo drain")
+    assert host()["state"] == "up"
+
+
+def test_s3_users_and_keys(cluster, tab):
+    def shown_key():
+        tab.shows("Secret key", within="dialog")
+        key = dict(zip(("user", "access_key", "secret_key"), tab.text("dialog dl").splitlines()[1::2], strict=True))
+        tab.click("Close")
+        return key
+
+    tab.click("Create S3 user")
+    tab.submit(user="shop", display_name=MARKUP)
+    first = shown_key()
+    gateway = S3Gateway(cluster, key=first)
+    gateway.client().create_bucket(Bucket="photos")
+    tab.click("S3")
+    tab.shows(MARKUP, "photos", "serves")
+    tab.click("Create key")
+    tab.submit()
+    second = shown_key()
+    tab.change("Revoke", confirm="shop")
+    assert cluster.nacre.json("s3", "user", "info", "shop")["keys"] == [second]
+    assert second["secret_key"] not in tab.text()
+    gateway.client(key=second).delete_bucket(Bucket="photos")
+    gateway.stop()
+    tab.change("Delete", confirm="shop")
+    assert cluster.nacre.json("s3", "user", "ls") == []
+
+
+def test_file_system(cluster, tab):
+    tab.shows("Backups", within="nav")
+    assert "File systems" not in tab.text("nav")
+    cluster.start_daemon("mds.oak", "mds", "--name", "oak")
+    cluster.nacre("fs", "volume", "create", "homes")
+    tab.click("File systems")
+    tab.shows("oak", "active", within=section("homes"))
+
+
+def test_work_survives_its_tab_and_unread_parts_are_unknown(cluster, tab):
+    cluster.nacre("osd", "pause")
+    try:
+        with contextlib.closing(Tab(tab.browser, tab.url)) as other:
+            other.visit("images")
+            other.shows("Unknown", "vms")
+            other.click("Create image")
+            other.submit(image="vms/late", size="1M")
+            other.shows("The work continues", within="dialog")
+        tab.shows("vms/late", "running", within=".notices")
+    finally:
+        cluster.nacre("osd", "unpause")
+    tab.click("Jobs")
+    tab.shows("vms/late", "done", within="main .check")
+    assert "late" in cluster.rbd.json("ls", "vms")
+
+
+def test_keyboard_alone(cluster, visitor):
+    def enter(first, second):
+        visitor.wait("a field has the focus", "document.activeElement.matches('input')")
+        visitor.type(first)
+        visitor.press("Tab")
+        visitor.type(second)
+        visitor.press("Enter")
+
+    def tab_reaches_the_button():
+        visitor.press("Tab")
+        return visitor.text(":focus") == "Create image"
+
+    visitor.visit("pool", name="vms")
+    enter("admin", PASSWORD)
+    wait_until("the button has the focus", tab_reaches_the_button)
+    cluster.create_image("vms/redrawn")
+    visitor.shows("vms/redrawn")
+    visitor.press("Enter")
+    visitor.shows("Create an image", within="dialog")
+    visitor.press("Escape")
+    visitor.shows("Create image", within="main :focus")
+    visitor.press("Enter")
+    enter("typed", "1M")
+    wait_until("the image exists", lambda: "typed" in cluster.rbd.json("ls", "vms"))
+
+
+def test_images_are_filtered_and_paged(cluster, tab):
+    cluster.create_pool("many")
+    for number in range(12):
+        cluster.create_image(f"many/disk{number:02}")
+    tab.type_into("[type=search]", "many/")
+    tab.shows("1 to 10 of 12")
+    tab.click("Next")
+    tab.shows("11 to 12 of 12", "disk11")
+    tab.type_into("[type=search]", "disk03")
+    tab.shows("many/disk03")
+
+
+def test_screens_fit_a_phone_in_the_dark(cluster, tab, workspace):
+    cluster.create_image(image := "vms/" + "long" * 20)
+    cluster.rbd("snap", "create", f"{image}@{'long' * 20}")
+    names = {
+        "image": image,
+        "pool": "vms",
+        "osd": 0,
+        "host": cluster.nacre.json("host", "ls")[0]["host"],
+        "target": "nas",
+    }
+    tab.emulate(360, 1600, "dark")
+    for screen in "", "images", "schedules", "backups", "mirror", "s3", "files", "jobs", "log", *names:
+        tab.visit(screen, name=names.get(screen, ""))
+        wait_until("all parts are loaded", lambda: "Loading" not in tab.text())
+        assert not re.search(r"undefined|NaN|\[object", tab.text())
+        assert tab.evaluate("document.documentElement.scrollWidth") <= 360, screen
+        # KEEP=1 keeps the pictures.
+        tab.screenshot(workspace / f"{screen or 'overview'}.png")
+    background = tab.evaluate("getComputedStyle(document.body).backgroundColor")
+    assert max(map(int, re.findall(r"\d+", background))) < 64
+
+
+def test_young_cluster_has_graphs(tab):
+    tab.wait("a graph has a line", "document.querySelector('path')?.getAttribute('d').includes('L')")
+
+
+def test_reader_gets_no_buttons_and_leaves_with_the_key(dashboard, cluster, visitor):
+    dashboard.add_user("rita", mon="allow r", osd="allow r class-read")
+    cluster.create_image("vms/seen", "7M")
+    visitor.visit("image", name="vms/seen")
+    visitor.fill(name="rita", password="wrong password")
+    visitor.press("Enter")
+    visitor.shows("password", within=".error")
+    visitor.log_in("rita")
+    visitor.shows("7 MiB")
+    cluster.rbd("resize", "--size", "9M", "vms/seen")
+    visitor.shows("9 MiB")
+    assert visitor.text("main button") == ""
+    cluster.nacre("auth", "rm", "client.rita")
+    visitor.shows("Log in")
+    assert "vms" not in visitor.text()
+
+
+def test_log_out(tab):
+    tab.click("Log out")
+    tab.shows("Log in")
+
+
+def test_state_is_unknown_without_an_answer(cluster, tab):
+    tab.shows("OSDs up")
+    cluster.stop("mon.a")
+    tab.shows("State unknown", "does not answer", "vms")
+    cluster.start_again("mon.a")
+    tab.log_in("admin")
+
+
+def test_mirror(workspace, hosts):
+    sites = Sites(workspace, hosts)
+    sites.start()
+    sites.pair("vms")
+    site, address = sites.a, sites.a.host.address
+    site.create("vms/db", random_bytes(MIB))
+    site.mirror("image", "enable", "vms/db", "snapshot")
+    wait_for_copy(site, "vms/db")
+    (workspace / "password").write_text(PASSWORD)
+    site.nacre("dashboard", "user", "set", "admin", "-i", "password")
+    site.nacre("dashboard", "enable")
+    wait_until("the dashboard listens", lambda: ":8443" in site.host.run("ss", "-ltn"))
+    with site.host.entered(), contextlib.closing(Browser(workspace, address)) as browser:
+        tab = Tab(browser, f"https://{address}:8443")
+        tab.visit()
+        tab.log_in("admin")
+        tab.click("Mirror")
+        tab.shows("site-b", "primary")
+        tab.screenshot(workspace / "mirror.png")
+        tab.click("vms/db")
+        wait_until("the image shows its lag", lambda: re.search(r"lag \d", tab.text("dl")))
+        tab.click("Schedules")
+        listing = site.mirror.extended("snapshot", "schedule", "ls", "--pool", "vms", "--image", "db")
+        tab.change("Add schedule", near="Mirror", pool="vms", image="db", interval="7h")
+        assert "7h" in listing()
+        tab.change("Remove", near="7h")
+        assert "7h" not in listing()
