@@ -9,7 +9,7 @@ import {SHARED_PATHS, readOverview, readSession} from './dashboard/api.js';
 import {closeDialog, drawDialog, outcome} from './dashboard/changes.js';
 import {jobNotices, jobsScreen} from './dashboard/jobs.js';
 import {logOut, loginScreen} from './dashboard/login.js';
-import {address, currentAddress} from './dashboard/navigation.js';
+import {address, parseAddress} from './dashboard/navigation.js';
 import {backupsScreen, targetScreen} from './screens/backups.js';
 import {hostScreen, osdScreen} from './screens/hosts.js';
 import {imageScreen, imagesScreen} from './screens/images.js';
@@ -39,6 +39,9 @@ const SCREENS = [
   {id: 'target', draw: targetScreen},
 ];
 
+/** It changes together with the readings, so that no screen is drawn from the answers for another. */
+let shownAddress = location.hash;
+
 function topBar(current, overview, user) {
   const {tone, words} = clusterState(overview);
   const sections = overview.value?.details.sections ?? [];
@@ -58,13 +61,14 @@ function page() {
     return loginScreen();
   }
   if (!session.value) return make('main', note(session.unknown ?? 'Loading…'));
-  const {id, query} = currentAddress();
+  const {id, query} = parseAddress(shownAddress);
   const screen = SCREENS.find(each => each.id === id);
   const subject = query.name ? `${id} ${query.name}` : id && screen?.label;
-  document.title = joined(subject, overview.value && clusterName(overview.value), clusterState(overview).words, 'Nacre');
+  const cluster = overview.value && clusterName(overview.value);
+  document.title = joined(subject, cluster, clusterState(overview).words, 'Nacre');
   return [
     topBar(id, overview, session.value.user),
-    make('main', {'data-key': location.hash, tabindex: -1},
+    make('main', {'data-key': shownAddress, tabindex: -1},
       id !== 'jobs' && jobNotices(session.value.user),
       screen ? screen.draw(query) : note('There is no page at this address.')),
     outcome(),
@@ -72,6 +76,7 @@ function page() {
 }
 
 addEventListener('hashchange', () => {
+  shownAddress = location.hash;
   closeDialog();
   reset(SHARED_PATHS);
   scrollTo(0, 0);

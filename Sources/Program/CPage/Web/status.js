@@ -19,7 +19,8 @@ function images(overview) {
   for (const row of [...listing?.images ?? [], ...overview.images]) all.set(row.image, {...all.get(row.image), ...row});
   if (!all.size && !listing && !unknown) return note('Listing the images…');
   const filter = chosen('filter', '').toLowerCase();
-  const number = (name, field, format) => column(name, row => row[field] != null && format(row[field]), row => row[field] ?? -1);
+  const number = (name, field, format) =>
+    column(name, row => row[field] != null && format(row[field]), row => row[field] ?? -1);
   return [
     table('images', [
       column('Image', row => row.image + (row.is_clone ? ' (clone)' : ''), row => row.image),

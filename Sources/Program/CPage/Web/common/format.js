@@ -20,6 +20,11 @@ export function size(bytes) {
   return `${bytes >= 99.5 || !index ? Math.round(bytes) : Number(bytes.toFixed(1))} ${SIZE_UNITS[index]}`;
 }
 
+/** Only positive limits apply. */
+export function quota(bytes, objects) {
+  return joined(bytes > 0 && size(bytes), objects > 0 && plural(objects, 'object')) || 'none';
+}
+
 /** @param {number} seconds */
 export function duration(seconds) {
   const [name, length] = TIME_UNITS.find(([, length]) => seconds >= 2 * length) ?? ['second', 1];

@@ -86,6 +86,7 @@ export function recovery(overview) {
 function pace(overview) {
   const {recovering_bytes_per_sec: rate, recovery_seconds_left: seconds} = overview.pgmap;
   if (rate >= 1) return `${size(rate)}/s${seconds ? `, about ${duration(seconds)} left` : ''}`;
-  const [next] = downOSDs(overview).filter(osd => osd.out_in_seconds).sort((a, b) => a.out_in_seconds - b.out_in_seconds);
+  const awaited = downOSDs(overview).filter(osd => osd.out_in_seconds);
+  const [next] = awaited.sort((a, b) => a.out_in_seconds - b.out_in_seconds);
   return next ? `waits ${duration(next.out_in_seconds)} for osd.${next.id} to return` : 'no data is moving now';
 }

@@ -20,7 +20,8 @@ export const slowest = load => load.slowest_ms ? `${count(load.slowest_ms)} ms, 
 /** @param {Link} link */
 export function poolTable(pools, link) {
   const share = pool => pool.stored / (pool.stored + pool.available || 1);
-  const bytes = (name, field) => column(name, pool => pool[field] == null ? '–' : size(pool[field]), pool => pool[field] ?? 0);
+  const bytes = (name, field) =>
+    column(name, pool => pool[field] == null ? '–' : size(pool[field]), pool => pool[field] ?? 0);
   const isCompressed = pools.some(pool => pool.saved_bytes != null);
   return table('pools', [
     column('Pool', pool => link('pool', pool.name), pool => pool.name),
@@ -49,7 +50,8 @@ export const usage = ({bytes, bytes_used: used}) => `${size(used)} of ${size(byt
 
 function diskRow(osd, link) {
   const {model, serial, wear_percent: wear} = osd.disk ?? {};
-  const hint = joined(model, serial, osd.up && `${osd.commit_ms} ms for a write`, osd.slow, wear != null && `${wear} % worn`);
+  const hint = joined(model, serial, osd.up && `${osd.commit_ms} ms for a write`, osd.slow,
+    wear != null && `${wear} % worn`);
   return make('div.disk', {title: hint},
     title([link('osd', osd.id, `osd.${osd.id}`), ' ', quiet(device(osd))], [trouble(osd), ' ', osd.up && usage(osd)]),
     osd.up ? bar(osd.bytes_used / osd.bytes) : bar(1, 'bad'));
@@ -88,5 +90,7 @@ function hostCard({name, osds, remark = ''}, link, isOneOfFew) {
 export function logLines(lines) {
   if (!lines.length) return note('No lines.');
   return make('div.card.log', [...lines].reverse().map(line =>
-    make('div', make('time', {title: line.stamp}, date(line.stamp)), make(`span.${LOG_TONES[line.priority] ?? ''}`, line.message))));
+    make('div',
+      make('time', {title: line.stamp}, date(line.stamp)),
+      make(`span.${LOG_TONES[line.priority] ?? ''}`, line.message))));
 }

@@ -1,6 +1,6 @@
 // The state of a page: the server's answers, and the viewer's choices.
 //
-// One function draws the whole page from this state, after each change. It calls `read` for what it shows. An address is
+// One function draws the whole page from this state, after each change. It calls `read` for what it shows. A path is
 // polled for as long as the drawing reads it.
 
 /**

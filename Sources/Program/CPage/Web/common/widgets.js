@@ -12,7 +12,8 @@ export const fact = (value, name) => make('div.fact', make('b', value), quiet(na
 export const title = (left, right) => make('div.title', make('span', left), make('span', right));
 export const lines = items => items.map(item => make('div', item));
 export const tools = (...items) => make('div.tools', items);
-export const button = (text, onclick, attributes = {}) => make('button', {type: 'button', onclick, ...attributes}, text);
+export const button = (text, onclick, attributes = {}) =>
+  make('button', {type: 'button', onclick, ...attributes}, text);
 export const unknown = (reason = undefined) => make('span.warn', {title: reason}, 'unknown');
 export const orUnknown = (value, format) => value == null ? unknown() : format(value);
 export const unknownNote = reason => make('div.check.warn', make('b', 'Unknown: '), message(reason));

@@ -63,7 +63,8 @@ export function drawDialog() {
 
 export function outcome() {
   return make('aside', {role: 'status'}, lastJob
-    && make('div.check.good', make('b', 'Done: '), make('code', lastJob.command), make('pre.quiet', lastJob.output.trim())));
+    && make('div.check.good', make('b', 'Done: '), make('code', lastJob.command),
+      make('pre.quiet', lastJob.output.trim())));
 }
 
 function announce(job) {
@@ -108,14 +109,16 @@ class Change {
     const {confirm: isDestructive, ...parameters} = schemas;
     const fields = Object.entries(parameters).filter(([name]) => !(name in this.subject));
     // `rbd/` is the beginning of a name, and no mistake yet.
-    const given = Object.entries(this.values).filter(([name, value]) => name in parameters && !`${value}`.endsWith('/'));
+    const given = Object.entries(this.values)
+      .filter(([name, value]) => name in parameters && !`${value}`.endsWith('/'));
     const {value: preview, unknown} = read(`${this.path}/preview`, Object.fromEntries(given), 10);
     const isConfirmed = !isDestructive || preview && this.values.confirm === preview.confirm;
     return [
       make('div', message(operation.description ?? '')),
       fields.map(([name, schema]) => this.#field(name, schema, required.includes(name))),
       preview?.loss.length > 0 && make(`div.check.${isDestructive ? 'bad' : 'warn'}`, lines(preview.loss.map(message))),
-      isDestructive && this.#field('confirm', {title: ['Type ', make('code', preview?.confirm ?? '…'), ' to confirm']}, true),
+      isDestructive
+        && this.#field('confirm', {title: ['Type ', make('code', preview?.confirm ?? '…'), ' to confirm']}, true),
       make('div', quiet('The same on the command line'),
         unknown ? make('div.command.quiet', message(unknown)) : command(preview?.command ?? '…')),
       make('div.error', {role: 'alert'}, message(sentence(this.#error))),
@@ -197,7 +200,11 @@ function running(job) {
 
 function keys(result) {
   return [
-    properties({'User': result.user, 'Access key': make('code', result.access_key), 'Secret key': make('code', result.secret_key)}),
+    properties({
+      'User': result.user,
+      'Access key': make('code', result.access_key),
+      'Secret key': make('code', result.secret_key),
+    }),
     make('div', 'Copy the secret key now. This page does not show it again.'),
     tools(button('Close', dismiss)),
   ];

@@ -9,8 +9,8 @@ export const address = (screen, query = {}) => withQuery(`#/${screen}`, query).r
 /** @type {import('../common/inventory.js').Link} */
 export const link = (screen, name, text = String(name)) => make('a', {href: address(screen, {name})}, text);
 
-export function currentAddress() {
-  const [id, ...query] = location.hash.slice(2).split('?');
+export function parseAddress(hash) {
+  const [id, ...query] = hash.slice(2).split('?');
   return {id, query: Object.fromEntries(new URLSearchParams(query.join('?')))};
 }
 

@@ -22,7 +22,8 @@ export function backupsScreen() {
       section('Targets', known(schedules.targets, targets => table('targets', [
         column('Target', target => link('target', target.name)),
         textColumn('Location', target => target.location),
-        textColumn('Properties', target => joined(target.encrypted ? 'encrypted' : 'not encrypted', target.read_only && 'read-only')),
+        textColumn('Properties', target =>
+          joined(target.encrypted ? 'encrypted' : 'not encrypted', target.read_only && 'read-only')),
       ], targets))),
       backupSchedules('Schedules', schedules),
     ]),
@@ -37,7 +38,8 @@ export function targetScreen({name: target, image}) {
   };
   return [
     headline(image ? ['Backups in ', link('target', target)] : 'Backup target', image ?? target,
-      make('form', {onsubmit: search}, make('input', {type: 'search', name: 'image', placeholder: 'Find pool/image', 'aria-label': 'Image'})),
+      make('form', {onsubmit: search},
+        make('input', {type: 'search', name: 'image', placeholder: 'Find pool/image', 'aria-label': 'Image'})),
       button('Refresh', refresh)),
     known(read('api/backups', {target, image}, Infinity), ({backups}) => known(backups, ({newest, total}) => [
       backupTable(target, newest),

@@ -13,7 +13,8 @@ import {headline, link} from '../dashboard/navigation.js';
 const mark = ({id, in: isIn}) => isIn ? action('Mark out', 'osd/out', {id}) : action('Mark in', 'osd/in', {id});
 const used = osd => osd.up ? usage(osd) : unknown('The OSD is down.');
 const latency = osd => osd.up ? `${osd.commit_ms} ms` : unknown('The OSD is down.');
-const maintenanceNote = () => make('div.check.warn', make('b', 'In maintenance: '), 'an OSD that is down is not marked out.');
+const maintenanceNote = () =>
+  make('div.check.warn', make('b', 'In maintenance: '), 'an OSD that is down is not marked out.');
 
 export function hostScreen({name}) {
   const subject = {host: name};
@@ -22,7 +23,9 @@ export function hostScreen({name}) {
       maintenance
         ? action('End maintenance', 'maintenance/end', subject)
         : action('Start maintenance', 'maintenance/start', subject),
-      host.state.startsWith('drain') ? action('Undo drain', 'host/undrain', subject) : action('Drain', 'host/drain', subject)),
+      host.state.startsWith('drain')
+        ? action('Undo drain', 'host/undrain', subject)
+        : action('Drain', 'host/drain', subject)),
     make('div.summary',
       fact(make(host.state.endsWith('down') ? 'span.bad' : 'span', host.state), 'state'),
       fact(`${host.osds_up} of ${osds.length}`, 'OSDs up'),
@@ -31,7 +34,8 @@ export function hostScreen({name}) {
       fact(host.monitors.length ? `${host.monitors_here} of ${host.monitors.length}` : 'none', 'monitors'),
       fact(host.gateway ?? 'none', 'gateway')),
     maintenance && maintenanceNote(),
-    host.state === 'draining' && make('div.check.busy', make('b', 'Draining: '), `${plural(host.pgs, 'PG')} left to move.`),
+    host.state === 'draining'
+      && make('div.check.busy', make('b', 'Draining: '), `${plural(host.pgs, 'PG')} left to move.`),
     section('Disks', table('disks', [
       column('OSD', osd => link('osd', osd.id, `osd.${osd.id}`)),
       textColumn('State', osd => trouble(osd) ?? 'up'),

@@ -5,8 +5,8 @@ import {count, date, size} from '../common/format.js';
 import {slowest} from '../common/inventory.js';
 import {choose, chosen, read} from '../common/state.js';
 import {
-  actionColumn, button, column, fact, filterField, known, lines, orUnknown, properties, quiet, section, sortColumn, table,
-  textColumn, unknown, unknownNote,
+  actionColumn, button, column, fact, filterField, known, lines, orUnknown, properties, quiet, section, sortColumn,
+  table, textColumn, unknown, unknownNote,
 } from '../common/widgets.js';
 import {ago, rights} from '../dashboard/api.js';
 import {action} from '../dashboard/changes.js';
@@ -100,7 +100,7 @@ function imageProperties({image, details: {value: details}, users, last_backups:
 function snapshotTable(image, snapshots) {
   const destination = image.slice(0, image.lastIndexOf('/') + 1);
   return table('snapshots', [
-    column('Snapshot', snapshot => [snapshot.name, snapshot.is_protected && quiet(' protected')], snapshot => snapshot.name),
+    column('Snapshot', each => [each.name, each.is_protected && quiet(' protected')], each => each.name),
     textColumn('Taken', snapshot => date(snapshot.created), snapshot => snapshot.created),
     column('Size', snapshot => size(snapshot.size)),
     actionColumn(({name: snapshot}) => [

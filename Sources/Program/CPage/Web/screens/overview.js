@@ -56,13 +56,17 @@ function hosts({hosts, details}) {
   return [...new Set([...osds.keys(), ...states.keys()])].map(name => ({
     name,
     osds: osds.get(name) ?? [],
-    remark: joined(details.noout.includes(name) && 'in maintenance', states.get(name)?.startsWith('drain') && states.get(name)),
+    remark: joined(details.noout.includes(name) && 'in maintenance',
+      states.get(name)?.startsWith('drain') && states.get(name)),
   }));
 }
 
 export function logScreen() {
   const query = {
-    channel: chosen('channel', 'all'), level: chosen('level', 'info'), filter: chosen('filter', ''), limit: chosen('limit', 100),
+    channel: chosen('channel', 'all'),
+    level: chosen('level', 'info'),
+    filter: chosen('filter', ''),
+    limit: chosen('limit', 100),
   };
   return [
     headline('Newest first', 'Log',

@@ -1,7 +1,7 @@
 // A pool, with its images and its trash.
 
 import {make} from '../common/dom.js';
-import {count, date, joined, plural, size} from '../common/format.js';
+import {count, date, joined, quota, size} from '../common/format.js';
 import {redundancy, stored} from '../common/inventory.js';
 import {read} from '../common/state.js';
 import {actionColumn, column, fact, known, section, table, textColumn, unknown} from '../common/widgets.js';
@@ -17,7 +17,7 @@ export function poolScreen({name}) {
     make('div.summary',
       fact(stored(pool), 'stored'),
       fact(size(pool.available), 'can still be stored'),
-      fact(quota(pool) || 'none', 'quota'),
+      fact(quota(pool.quota_bytes, pool.quota_objects), 'quota'),
       fact(pool.is_complete ? count(pool.objects) : unknown(), 'objects'),
       fact(redundancy(pool), `${pool.data_shards ? '' : 'copies, '}${pool.min_size} needed`),
       fact(pool.pg_num, 'PGs'),
@@ -28,8 +28,6 @@ export function poolScreen({name}) {
     ],
   ]);
 }
-
-const quota = ({quota_bytes: bytes, quota_objects: objects}) => joined(bytes && size(bytes), objects && plural(objects, 'object'));
 
 function trashTable(entries) {
   return table('images in the trash', [

@@ -13,7 +13,8 @@ const every = ({interval, start_time: start}) => start ? `${interval} from ${sta
 
 function scope(schedule) {
   if (schedule.image) return link('image', `${place(schedule)}/${schedule.image}`);
-  return [link('pool', schedule.pool, place(schedule)), quiet(schedule.group ? ` group ${schedule.group}` : ' all images')];
+  const part = schedule.group ? `group ${schedule.group}` : 'all images';
+  return [link('pool', schedule.pool, place(schedule)), ' ', quiet(part)];
 }
 
 /** As the commands take it. */
@@ -44,7 +45,8 @@ export function schedulesScreen() {
 }
 
 export function backupSchedules(heading, {backups, targets}) {
-  const counts = row => joined(...['done', 'running', 'waiting', 'failed'].map(state => row[state] && `${row[state]} ${state}`));
+  const counts = row =>
+    joined(...['done', 'running', 'waiting', 'failed'].map(state => row[state] && `${row[state]} ${state}`));
   const columns = [textColumn('Target', row => link('target', row.schedule.target)), textColumn('Images', counts)];
   return section(heading, known(backups, rows => retentionTable('backup', rows, columns)),
     action('Add schedule', 'schedule/backup/set', {}, targetOptions(targets)));
@@ -64,9 +66,13 @@ function retentionTable(kind, rows, columns) {
       const subject = {pool: place(schedule), image: schedule.image, group: schedule.group, target: schedule.target};
       const values = {
         interval: schedule.interval, start: schedule.start_time, keep: schedule.keep,
-        keep_removed: durationArgument(schedule.keep_removed_seconds), verify: durationArgument(schedule.verify_seconds),
+        keep_removed: durationArgument(schedule.keep_removed_seconds),
+        verify: durationArgument(schedule.verify_seconds),
       };
-      return [action('Edit', `schedule/${kind}/set`, subject, {values}), action('Remove', `schedule/${kind}/remove`, subject)];
+      return [
+        action('Edit', `schedule/${kind}/set`, subject, {values}),
+        action('Remove', `schedule/${kind}/remove`, subject),
+      ];
     }),
   ], rows);
 }

@@ -1,10 +1,11 @@
 // The mirror, S3 and file systems.
 
 import {make} from '../common/dom.js';
-import {count, duration, joined, plural, size} from '../common/format.js';
+import {count, duration, quota, size} from '../common/format.js';
 import {chosen, read} from '../common/state.js';
 import {
-  actionColumn, column, fact, filterField, known, lines, message, note, orUnknown, quiet, section, table, textColumn, tools,
+  actionColumn, column, fact, filterField, known, lines, message, note, orUnknown, quiet, section, table,
+  textColumn, tools,
 } from '../common/widgets.js';
 import {action} from '../dashboard/changes.js';
 import {headline, link} from '../dashboard/navigation.js';
@@ -47,7 +48,7 @@ export function s3Screen() {
     known(read('api/s3', {}, 10), ({gateways, users, buckets}) => [
       section('Gateways', known(gateways, gatewayTable)),
       section('Users', known(users, all => userTable(all.filter(user => matches(user.user))))),
-      section('Buckets', known(buckets, all => bucketTable(all.filter(bucket => matches(bucket.bucket, bucket.owner))))),
+      section('Buckets', known(buckets, all => bucketTable(all.filter(row => matches(row.bucket, row.owner))))),
     ]),
   ];
 }
@@ -63,11 +64,10 @@ function gatewayTable(gateways) {
 function userTable(users) {
   const keys = ({user, keys}) => keys.map(({access_key, scope}) =>
     tools(make('code', access_key), quiet(scope), action('Revoke', 's3/key/remove', {user, access_key})));
-  const quota = user => joined(user.max_size > 0 && size(user.max_size), user.max_objects > 0 && plural(user.max_objects, 'object'));
   return table('users', [
     column('User', ({user, display_name: name}) => [user, name !== user && quiet(` ${name}`)]),
     textColumn('Access keys', user => make('div', keys(user))),
-    textColumn('Quota', user => quota(user) || 'none'),
+    textColumn('Quota', user => quota(user.max_size, user.max_objects)),
     column('Buckets', user => count(user.buckets.length)),
     actionColumn(({user, buckets}) => [
       action('Create key', 's3/key/create', {user}, {suggestions: {bucket: buckets}}),
