@@ -142,10 +142,11 @@ def test_back_up_and_restore(cluster, tab):
 def test_editing_a_schedule_keeps_its_other_values(cluster, tab, heading, command, fields):
     listing = cluster.nacre.extended(*command.split(), "schedule", "ls", "--pool", "vms")
     tab.click("Schedules")
-    tab.change("Add schedule", near=heading, pool="vms", interval="52w", start="02:30", keep="7d,4w", **fields)
+    tab.click("Add schedule", near=heading)
+    tab.finish(pool="vms", interval="52w", start="02:30", keep="7d,4w", **fields, confirm="vms")
     (added,) = listing.json()
     assert added["keep"] == "7d,4w"
-    tab.change("Edit", keep="3d")
+    tab.change("Edit", keep="3d", confirm="vms")
     assert listing.json() == [added | {"keep": "3d"}]
     tab.change("Remove")
     assert listing.json() == []
@@ -154,7 +155,7 @@ def test_editing_a_schedule_keeps_its_other_values(cluster, tab, heading, comman
 def test_schedule_of_the_trash(cluster, tab):
     listing = cluster.rbd.extended("trash", "purge", "schedule", "ls", "--pool", "vms")
     tab.click("Schedules")
-    tab.change("Add schedule", near="trash", pool="vms", interval="52w", start="03:00")
+    tab.change("Add schedule", near="trash", pool="vms", interval="52w", start="03:00", confirm="vms")
     assert listing.json()
     tab.change("Remove")
     assert not listing.json()

@@ -112,7 +112,7 @@ class Change {
     const given = Object.entries(this.values)
       .filter(([name, value]) => name in parameters && !`${value}`.endsWith('/'));
     const {value: preview, unknown} = read(`${this.path}/preview`, Object.fromEntries(given), 10);
-    const isConfirmed = !isDestructive || preview && this.values.confirm === preview.confirm;
+    const isConfirmed = !isDestructive || preview?.confirm && this.values.confirm === preview.confirm;
     return [
       make('div', message(operation.description ?? '')),
       fields.map(([name, schema]) => this.#field(name, schema, required.includes(name))),
