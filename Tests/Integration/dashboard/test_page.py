@@ -94,7 +94,7 @@ def test_life_of_an_image_whose_name_is_markup(cluster, tab):
     assert tab.evaluate("document.images.length") == 0
 
 
-def test_flatten_and_delete(cluster, tab):
+def test_flatten_and_remove(cluster, tab):
     cluster.create_image("vms/base", "1M")
     cluster.rbd("snap", "create", "vms/base@gold")
     cluster.rbd("clone", "vms/base@gold", "vms/child")
@@ -103,11 +103,11 @@ def test_flatten_and_delete(cluster, tab):
     tab.change("Flatten")
     assert "parent" not in cluster.rbd.json("info", "vms/child")
     tab.visit("image", name="vms/base")
-    tab.change("Delete", near="gold", confirm="gold")
+    tab.change("Remove", near="gold", confirm="gold")
     assert cluster.rbd.json("snap", "ls", "vms/base") == []
     image_id = cluster.rbd.json("info", "vms/base")["id"]
     tab.change("Move to trash", confirm="base")
-    tab.change("Delete", near=image_id, confirm=image_id)
+    tab.change("Remove", near=image_id, confirm=image_id)
     assert cluster.rbd.json("trash", "ls", "vms") == []
 
 
@@ -220,7 +220,7 @@ def test_s3_users_and_keys(cluster, tab):
     assert second["secret_key"] not in tab.text()
     gateway.client(key=second).delete_bucket(Bucket="photos")
     gateway.stop()
-    tab.change("Delete", confirm="shop")
+    tab.change("Remove", confirm="shop")
     assert cluster.nacre.json("s3", "user", "ls") == []
 
 

@@ -94,29 +94,32 @@ class Change {
   draw() {
     return known(read('api/openapi.json', {}, Infinity), description => {
       const operation = description.paths[`/${this.path}`].post;
+      const {schema} = operation.requestBody.content['application/json'];
+      const subject = Object.entries(filled(this.subject))
+        .map(([name, value]) => `${schema.properties[name].title} ${value}`);
       const onsubmit = event => {
         event.preventDefault();
         this.#submit();
       };
       return make('form', {'data-key': this.#job?.state, onsubmit},
-        make('div', make('h1', {id: 'dialog-title'}, operation.summary), quiet(joined(...Object.values(this.subject)))),
-        !this.#job ? this.#form(operation) : this.#job.result ? keys(this.#job.result) : running(this.#job));
+        make('div', make('h1', {id: 'dialog-title'}, operation.summary), quiet(joined(...subject))),
+        this.#job ? jobContent(this.#job) : this.#form(operation.description, schema));
     });
   }
 
-  #form(operation) {
-    const {properties: schemas, required = []} = operation.requestBody.content['application/json'].schema;
+  #form(description, {properties: schemas, required = []}) {
     const {confirm: isDestructive, ...parameters} = schemas;
     const fields = Object.entries(parameters).filter(([name]) => !(name in this.subject));
     // `rbd/` is the beginning of a name, and no mistake yet.
     const given = Object.entries(this.values)
       .filter(([name, value]) => name in parameters && !`${value}`.endsWith('/'));
     const {value: preview, unknown} = read(`${this.path}/preview`, Object.fromEntries(given), 10);
+    const loss = preview?.loss ?? [];
     const isConfirmed = !isDestructive || preview?.confirm && this.values.confirm === preview.confirm;
     return [
-      make('div', message(operation.description ?? '')),
+      make('div', message(description)),
       fields.map(([name, schema]) => this.#field(name, schema, required.includes(name))),
-      preview?.loss.length > 0 && make(`div.check.${isDestructive ? 'bad' : 'warn'}`, lines(preview.loss.map(message))),
+      loss.length > 0 && make(`div.check.${isDestructive ? 'bad' : 'warn'}`, lines(loss.map(message))),
       isDestructive
         && this.#field('confirm', {title: ['Type ', make('code', preview?.confirm ?? '…'), ' to confirm']}, true),
       make('div', quiet('The same on the command line'),
@@ -124,7 +127,7 @@ class Change {
       make('div.error', {role: 'alert'}, message(sentence(this.#error))),
       tools(
         button('Cancel', dismiss),
-        make(isDestructive ? 'button.primary.danger' : 'button.primary',
+        make(isDestructive && loss.length ? 'button.primary.danger' : 'button.primary',
           {disabled: !isConfirmed, 'aria-busy': String(this.#isSending)}, this.label === 'Edit' ? 'Save' : this.label)),
     ];
   }
@@ -188,6 +191,7 @@ class Change {
 }
 
 const command = text => make('code.command', text);
+const jobContent = job => job.result ? keys(job.result) : running(job);
 
 function running(job) {
   return [

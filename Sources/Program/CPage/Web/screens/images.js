@@ -106,7 +106,7 @@ function snapshotTable(image, snapshots) {
     actionColumn(({name: snapshot}) => [
       action('Clone', 'snapshot/clone', {image, snapshot}, {values: {destination}}),
       action('Roll back', 'snapshot/rollback', {image, snapshot}),
-      action('Delete', 'snapshot/remove', {image, snapshot}),
+      action('Remove', 'snapshot/remove', {image, snapshot}),
     ]),
   ], [...snapshots].reverse(), {order: 'Taken'});
 }

@@ -1,7 +1,7 @@
 // A pool, with its images and its trash.
 
 import {make} from '../common/dom.js';
-import {count, date, joined, quota, size} from '../common/format.js';
+import {count, date, quota, size} from '../common/format.js';
 import {redundancy, stored} from '../common/inventory.js';
 import {read} from '../common/state.js';
 import {actionColumn, column, fact, known, section, table, textColumn, unknown} from '../common/widgets.js';
@@ -12,7 +12,7 @@ import {imageControls, imageTable} from './images.js';
 
 export function poolScreen({name}) {
   return known(read('api/pool', {name}), ({pool, has_images: hasImages, trash}) => [
-    headline(joined('Pool', pool.application), name,
+    headline(pool.application ? `Pool for ${pool.application}` : 'Pool', name,
       action('Set quota', 'pool/quota', {pool: name}, {values: {limit: 'max_bytes'}})),
     make('div.summary',
       fact(stored(pool), 'stored'),
@@ -37,7 +37,7 @@ function trashTable(entries) {
     textColumn('Protected until', entry => entry.kept_until > entry.deleted && date(entry.kept_until)),
     actionColumn(({pool, id, name}) => [
       action('Restore', 'trash/restore', {pool, id}, {values: {name}}),
-      action('Delete', 'trash/remove', {pool, id}),
+      action('Remove', 'trash/remove', {pool, id}),
     ]),
   ], entries, {order: 'Moved here'});
 }

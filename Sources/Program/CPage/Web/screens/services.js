@@ -71,7 +71,7 @@ function userTable(users) {
     column('Buckets', user => count(user.buckets.length)),
     actionColumn(({user, buckets}) => [
       action('Create key', 's3/key/create', {user}, {suggestions: {bucket: buckets}}),
-      action('Delete', 's3/user/remove', {user}),
+      action('Remove', 's3/user/remove', {user}),
     ]),
   ], users);
 }
