@@ -13,6 +13,7 @@ extension Script {
     }
 
     fileprivate func expectNoSpace(_ write: UInt64) {
+        drain()
         tick(seconds: 7)
         #expect(replies[write]?.outcome == .done(errno: Errno.noSpace))
     }
@@ -29,8 +30,12 @@ extension Script {
         script.runFull()
         var expected = Bytes(blocks: "abxdefghyz").array
         expected.replaceSubrange(range, with: range.map { UInt8($0 % 251) })
-        #expect(script.errno([.write(offset: UInt64(range.lowerBound), data: Bytes(Array(expected[range])))]) == 0)
+        let data = Bytes(Array(expected[range]))
+        let write = script.send(script.request([.write(offset: UInt64(range.lowerBound), data: data)]))
+        script.drain { script.replies[write] != nil }
+        #expect(script.replies[write]?.outcome == .done(errno: 0))
         #expect(script.layout()?.overlayBlocks == (range.lowerBound < 16384 ? 2 : 3))
+        script.drain()
         script.expectShardsInPlace()
         #expect(script.answer([.read(offset: 0, length: 1 << 20)])?.outputs == [Bytes(expected)])
         script.host(3).isFull = false
@@ -52,10 +57,10 @@ extension Script {
         let script = Script.erasureCoded(with: "abcd", isNewest: true)
         script.runFull(hasReserve: false)
         let writes = [script.beginStoring("xx"), script.beginStoring("y")]
-        script.tick(seconds: 6)
+        for _ in 0..<3 { script.tick() }
         #expect(writes.allSatisfy { script.replies[$0] == nil })
         script.host(3).hasReserve = getsSpace
-        script.tick(seconds: 6)
+        for _ in 0..<6 { script.tick() }
         #expect(writes.allSatisfy { script.replies[$0]?.outcome == .done(errno: getsSpace ? 0 : Errno.noSpace) })
         #expect(script.letters() == (getsSpace ? "yxcd" : "abcd"))
         script.expectShardsInPlace()
@@ -80,7 +85,8 @@ extension Script {
     @Test func dataOfASnapshotIsNotOverwritten() throws {
         let script = Script.erasureCoded(with: "abcdefgh", isNewest: true)
         let context = try #require(SnapContext(sequence: SnapID(1), snaps: [SnapID(1)]))
-        script.store("wxyz", context)
+        // The write that makes the clone does not count its stripes as the head's own.
+        for _ in 0..<2 { script.store("wxyz", context) }
         script.runFull()
         script.store("a", context)
         script.expectNoSpace(script.beginStoring("a", at: 4, context))
