@@ -3,6 +3,7 @@ import ClusterMap
 import CommandSupport
 import Glibc
 import Logging
+import NIOPosix
 import RADOS
 import Tasks
 
@@ -22,6 +23,8 @@ package actor ViewerPool {
     private var sweeper: Task<Void, Never>?
 
     private static let idleTimeout: Duration = .seconds(60)
+    /// All connections share one thread. It never ends, because a slow read may outlive its connection.
+    private static let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
     package init(limit: Int, logger: Logger) { (self.limit, self.logger) = (limit, logger) }
 
@@ -46,7 +49,8 @@ package actor ViewerPool {
 
     private func connect(as key: Keyring.Entry?, to monitors: [Endpoint]) async throws -> Viewer {
         let cluster = try await Cluster.connect(
-            monitors: monitors, name: ClientName.own("page"), key: key, timeout: Viewer.monitorTimeout, logger: logger)
+            monitors: monitors, name: ClientName.own("page"), key: key, timeout: Viewer.monitorTimeout,
+            on: Self.loops.next(), logger: logger)
         return Viewer(cluster, key: key)
     }
 

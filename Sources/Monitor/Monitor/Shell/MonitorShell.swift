@@ -114,7 +114,9 @@ final class MonitorShell {
         ticks?.cancel()
         webhookCall?.cancel()
         ceph?.close()
-        let ended = [messenger?.shutdown(), disk?.waitForPendingWrites(), webhookCallsEnded].compactMap { $0 }
+        let ended = [messenger?.shutdown(), disk?.waitForPendingWrites(), webhookCallsEnded, lastQuery].compactMap {
+            $0
+        }
         return EventLoopFuture.andAllComplete(ended, on: loop).assumeIsolated().map { [self] in
             // These retain the shell and the store, which another daemon may open next.
             (ceph, monitor, authenticator, disk, writeCallbacks) = (nil, nil, nil, nil, [])

@@ -247,10 +247,7 @@ private struct UsageTable {
 
     /// Limits the table to the OSDs in `only`; nil for all.
     init(_ view: ClusterView, _ only: Set<OSDID>?) {
-        var pgCounts: [OSDID: Int] = [:]
-        for pgs in view.pgs.pgs.values {
-            for pg in pgs { for osd in pg.wanted where osd != .none { pgCounts[osd, default: 0] += 1 } }
-        }
+        let pgCounts = view.pgs.copyCounts(in: view.map.poolsInOrder.map(\.id))
         let ideals = Balancer.idealCopyCounts(of: view.map)
         self.pgCounts = pgCounts
         self.idealPGCounts = ideals
