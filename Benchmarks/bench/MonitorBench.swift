@@ -1,3 +1,4 @@
+import Authentication
 import ClusterMap
 import Dispatch
 @preconcurrency import Glibc
@@ -11,7 +12,8 @@ import Wire
 
 /// `bench monitors MONITORS changes`: how long it takes, in milliseconds, until a change of the map has reached all
 /// OSDs. `bench monitors MONITORS subscribers COUNT`: a number of clients that follow the map until the process is
-/// ended. `tools/bench monitors` creates a table with both.
+/// ended. `tools/bench monitors` creates a table with both. `bench monitors MONITORS large OSDS ADDRESS KEYRING`: see
+/// `LargeCluster`.
 enum MonitorBench {
     static func run(_ arguments: [String]) {
         let monitors = (arguments.first ?? "").split(separator: ",").compactMap { Endpoint(String($0)) }
@@ -25,7 +27,14 @@ enum MonitorBench {
                     try await changes(monitors, logger)
                     exit(0)
                 case ("subscribers", let count?): try await subscribe(count, to: monitors, logger)
-                default: Bench.fail("monitors knows changes, and subscribers with their number")
+                case ("large", let count?) where arguments.count == 5:
+                    guard let address = Endpoint(arguments[3]) else { Bench.fail("monitors: give an address") }
+                    let key = try Keyring(arguments[4]).entries.first
+                    try await LargeCluster(monitors: monitors, key: key, logger: logger).run(osds: count, at: address) {
+                        print("ready")
+                        fflush(stdout)
+                    }
+                default: Bench.fail("monitors knows changes, subscribers and large")
                 }
             } catch { Bench.fail("monitors: \(error)") }
         }

@@ -33,6 +33,35 @@ import Wire
         #expect(images[0].writeMs == 2 && images[0].slowestMs == 812 && images[0].slowestCause == "disks, osd.4 last")
     }
 
+    /// The monitor goes on while it is computed, and no request gets a state that is older than itself.
+    @Test func laterRequestsShareTheNextOverview() throws {
+        let world = try World(), client = world.open(.client, incarnation: 1000)
+        world.backgroundQueries = []
+        world.ask(client, 1, "overview")
+        world.ask(client, 2, "overview")
+        #expect(try world.command(client, 3, "log", ["logtext": "new"]).errno == 0)
+        world.ask(client, 4, "overview")
+        world.clear()
+        for _ in 0..<2 {
+            try #require(world.backgroundQueries?.count == 1)
+            let query = world.backgroundQueries?.popLast()
+            query?()
+        }
+        let replies = world.sent.compactMap { if case .commandReply(let reply) = $0.message { reply } else { nil } }
+        #expect(replies.map(\.number) == [1, 2, 4] && world.backgroundQueries?.isEmpty == true)
+        #expect(try replies.map { try Overview(json: $0.output).log.last?.message == "new" } == [false, true, true])
+    }
+
+    @Test func downOSDShowsWhenItIsMarkedOut() throws {
+        let world = try World()
+        _ = try world.threeUp()
+        _ = try world.run("osd down", ["ids": "2"])
+        world.advance(3000)
+        #expect(try overview(world).hosts[0].osds.map(\.outInSeconds) == [nil, nil, 598])
+        _ = try world.run("osd add-noout", ["ids": "pearl", "set": "true"])
+        #expect(try overview(world).hosts[0].osds[2].outInSeconds == nil)
+    }
+
     /// No user-supplied name breaks a line or reaches the terminal as an escape sequence, and all lines fit.
     @Test func screenFitsItsSize() throws {
         let world = try World()

@@ -16,6 +16,31 @@ import Wire
         #expect(try available() == before && before > 0)
     }
 
+    private func samples(_ world: World, _ range: UsageHistory.Range) throws -> [UsageHistory.Sample] {
+        let reply = try world.run(UsageHistory.Series.command, ["range": range.rawValue])
+        return try UsageHistory.Series(json: reply.output).samples
+    }
+
+    @Test func allRangesHaveSamplesInTheFirstMinute() throws {
+        let world = try World(), osds = try world.threeUp()
+        for osd in osds { world.receive(osd.leading(world.map, .activeClean), from: osd.session) }
+        world.advance(14_000)
+        for range in UsageHistory.Range.allCases { #expect(try samples(world, range).count == 2) }
+    }
+
+    @Test func monthIsBoundedAndSurvivesARestart() throws {
+        let world = try World(), osds = try world.threeUp()
+        for _ in 0..<2 * 35 {
+            world.nowMilliseconds += 12 * 3_600_000
+            for osd in osds { world.receive(osd.statistics(world.map), from: osd.session) }
+            world.holdUp(0)
+        }
+        let before = try samples(world, .month)
+        try world.restart()
+        #expect(try before.count == 61 && samples(world, .month) == before)
+        #expect(world.core.records.withPrefix(Bytes("usage-month/")).count == 31)
+    }
+
     /// Each of the 64 PGs grows by 1 MiB every five minutes.
     @Test func lastDayAndGrowthSurviveARestart() throws {
         let world = try World(), osds = try world.threeUp()

@@ -34,6 +34,8 @@ final class World: MonitorEnvironment {
     var onSend: ((MonitorMessage, SessionID) -> Void)?
     /// When set, every proposal is stored as soon as the event that made it is over.
     var commitsAtOnce = true
+    /// Unless this is nil, queries in the background wait here until the test runs them.
+    var backgroundQueries: [() -> Void]?
 
     /// A monitor of a new cluster, whose first map `prepare` may change.
     init(
@@ -112,6 +114,10 @@ final class World: MonitorEnvironment {
     func stop(because reason: String) { stops.append(reason) }
 
     func logNotice(_ line: String) { notes.append(line) }
+
+    func runInBackground(_ query: @escaping @Sendable () -> CommandReply, then done: @escaping (CommandReply) -> Void) {
+        if backgroundQueries == nil { done(query()) } else { backgroundQueries?.append { done(query()) } }
+    }
 
     // MARK: Events
 
