@@ -9,11 +9,11 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
-from harness.cluster import NACRE, Cluster
+from harness.cluster import Cluster
 from harness.commands import Command
 from harness.dashboard import Dashboard
 from harness.processes import exit_on_signals
-from harness.workspace import Workspace
+from harness.workspace import NACRE, Workspace
 
 FIRST_SCREEN = ["/api/overview", "/api/history?range=day", "/api/images?sort=writes&limit=25", "/api/log?limit=8"]
 OTHER_ROUTES = ["/api/images?filter=-99", "/api/image?name=rbd/vm-1", "/api/host?name=host0", "/api/schedules"]
