@@ -4,6 +4,7 @@ import pytest
 from harness.disks import assert_same
 from harness.health_advice import KEPT, Advice, check_image, renew_pool, store_image
 from harness.processes import wait_until
+from harness.webhook import Receiver
 
 pytestmark = pytest.mark.soak("advice")
 
@@ -130,3 +131,13 @@ def test_nvme_hosts_without_gateway(own_cluster, workspace):
     cluster.rbd("snap", "rm", "disk@s")
     advice.run("nvme prune", host=host)
     assert "NVME_NO_GATEWAY" not in cluster.health_checks()
+
+
+def test_refusing_webhook(own_cluster, workspace):
+    nacre, working = own_cluster(1, osds=0).nacre, Receiver(workspace)
+    nacre("webhook", "set", "-i", Receiver(workspace, statuses=(404,)).file)
+    advice = Advice(nacre, "WEBHOOK_FAILING")
+    assert "HTTP status 404" in advice.run("webhook status")
+    advice.run("webhook set", file=working.file)
+    working.wait_for("HEALTH_")
+    advice.wait_for_end()

@@ -68,6 +68,12 @@ final class MonitorNetwork {
             stored()
         }
 
+        func callWebhook(_ request: WebhookRequest, then done: @escaping (String?) -> Void) {
+            let failure = network.webhookFailure
+            network.webhookCalls.append(request)
+            network.after(network.webhookDelay) { [self, run] in if monitor != nil, self.run == run { done(failure) } }
+        }
+
         func stop(because reason: String) {
             stops.append(reason)
             network.after(0) { [self] in network.kill(name) }
@@ -110,6 +116,11 @@ final class MonitorNetwork {
     /// The messages sent to clients, by session, and the client sessions that a monitor has closed.
     private(set) var sentToClients: [SessionID: [MonitorMessage]] = [:]
     private(set) var closed: Set<SessionID> = []
+
+    /// The calls of the webhook, how further ones end, and how many milliseconds they take.
+    var webhookCalls: [WebhookRequest] = []
+    var webhookFailure: String?
+    var webhookDelay: UInt64 = 10
 
     /// Starts a quorum of monitors with these names. Their first map has no PGs.
     init(_ names: [String], ahead: [String: UInt64] = [:], address: String = "127.0.0.1") throws {
@@ -345,10 +356,12 @@ final class MonitorNetwork {
     }
 
     /// Sends a command on a new session; the answer is in `reply`.
-    func ask(_ name: String, _ words: String, _ arguments: [String: String] = [:], number: UInt64 = 1) -> SessionID {
+    func ask(
+        _ name: String, _ words: String, _ arguments: [String: String] = [:], number: UInt64 = 1, input: Bytes = .empty
+    ) -> SessionID {
         let session = open(name)
         let request = CommandRequest(
-            number: number, words: words.split(separator: " ").map(String.init), arguments: arguments)
+            number: number, words: words.split(separator: " ").map(String.init), arguments: arguments, input: input)
         hosts[name]!.monitor!.received(.command(request), from: session)
         return session
     }
@@ -365,14 +378,14 @@ final class MonitorNetwork {
     @discardableResult
     func command(
         _ words: String, _ arguments: [String: String] = [:], at names: [String]? = nil, number: UInt64? = nil,
-        within limit: UInt64 = 10_000
+        within limit: UInt64 = 10_000, input: Bytes = .empty
     ) throws -> CommandReply {
         let end = now + limit, names = names ?? hosts.keys.sorted()
         self.number += 1
         let id = number ?? self.number
         while now < end {
             for name in names where hosts[name]?.monitor != nil && now < end {
-                let session = ask(name, words, arguments, number: id)
+                let session = ask(name, words, arguments, number: id, input: input)
                 run(atMost: end - now) { [self] in
                     reply(session) != nil || refusal(session) != nil || closed.contains(session)
                         || hosts[name]?.monitor == nil
