@@ -1,6 +1,8 @@
 """The advice about monitors, gateways and the places of OSDs leads out."""
 
 import pytest
+from harness.certificates import Authority
+from harness.dashboard import Dashboard
 from harness.disks import assert_same
 from harness.health_advice import KEPT, Advice, check_image, renew_pool, store_image
 from harness.processes import wait_until
@@ -140,4 +142,12 @@ def test_refusing_webhook(own_cluster, workspace):
     assert "HTTP status 404" in advice.run("webhook status")
     advice.run("webhook set", file=working.file)
     working.wait_for("HEALTH_")
+    advice.wait_for_end()
+
+
+def test_expiring_certificate(own_cluster, workspace):
+    dashboard, pki = Dashboard(own_cluster(1, osds=0)), Authority(workspace).pki
+    dashboard.enable("--certificate", pki / "server-cert.pem", "--private-key", pki / "server-key.pem")
+    advice = Advice(dashboard.cluster.nacre, "DASHBOARD_CERTIFICATE")
+    dashboard.cluster.nacre(*advice.words("dashboard enable"), "--hostname", "localhost")
     advice.wait_for_end()

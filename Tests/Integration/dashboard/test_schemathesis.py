@@ -40,7 +40,10 @@ def description_with_examples(dashboard):
     """Random names find nothing. These examples exist, so that the successful responses are checked too."""
     content, description = Content(dashboard), dashboard.anonymous.get("/api/openapi.json")
     for operation in operations(dashboard):
-        described, values = description["paths"][operation.path][operation.method.lower()], content.values(operation, "rbd")
+        described, values = (
+            description["paths"][operation.path][operation.method.lower()],
+            content.values(operation, "rbd"),
+        )
         for parameter in described.get("parameters", []):
             if parameter["name"] in values:
                 parameter["schema"]["examples"] = [values[parameter["name"]]]
@@ -62,4 +65,8 @@ def test_api_matches_its_description(schemathesis, isolated_dashboard, workspace
 
     # These come last: OSDs that are out store nothing, and a logout ends the session.
     last = "^(osd_out|session_remove)$"
-    assert [run("--exclude-operation-id-regex", last), run("--include-operation-id", "osd_out"), run("--include-operation-id", "session_remove")] == [0, 0, 0]
+    assert [
+        run("--exclude-operation-id-regex", last),
+        run("--include-operation-id", "osd_out"),
+        run("--include-operation-id", "session_remove"),
+    ] == [0, 0, 0]

@@ -23,7 +23,16 @@ SMALL_JOURNAL = ("--journal-size", os.environ.get("JOURNAL_SIZE", "80M"))
 # Below the ports of the shell scripts, and those that the kernel assigns.
 PORTS = range(12000, 20000)
 # Settings that could lead a client to another cluster or through a proxy.
-FOREIGN_SETTINGS = ("NACRE_MON", "NACRE_CONF", "NACRE_KEYRING", "CEPH_", "AWS_", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY")
+FOREIGN_SETTINGS = (
+    "NACRE_MON",
+    "NACRE_CONF",
+    "NACRE_KEYRING",
+    "CEPH_",
+    "AWS_",
+    "HTTP_PROXY",
+    "HTTPS_PROXY",
+    "ALL_PROXY",
+)
 
 Environment = Mapping[str, object] | None
 
