@@ -51,6 +51,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
     var rebalancing = RebalanceTracker()
     var arbiter = RoomArbiter()
     var usage: UsageHistory
+    lazy var overview = BackgroundQuery(process)
     private var lastTick: UInt64
     private var waiting: [Change] = []
     private var proposed: Proposal?
@@ -115,6 +116,8 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         case metadataServers
         /// One room serves alone, or the other one has caught up.
         case survivingRoom
+        /// A call of the webhook has ended.
+        case webhook(WebhookRecord)
         case command(CommandRequest, SessionID, SessionTable.CommandKey)
     }
 
@@ -537,6 +540,9 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             return true
         case .survivingRoom:
             if draft.map.flags.contains(.stretched) { draft.setSurvivingRoom(RoomArbiter.survivor(view)) }
+            return true
+        case .webhook(let webhook):
+            draft.update(webhook)
             return true
         case .hasNewKey(let name):
             draft.forgetFormerKey(of: name)

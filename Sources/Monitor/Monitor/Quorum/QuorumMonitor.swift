@@ -43,6 +43,8 @@ package final class QuorumMonitor {
     /// Sessions that have sent invalid input. This is logged once per session.
     private var sessionsWithBadInput: Set<SessionID> = []
     private var proposed: MapLogEntry?
+    private var notifier: WebhookNotifier?
+    private var nextWebhookCheck: UInt64 = 0
     private let log: MapLog
     private let times: MonitorTimes
     private unowned let process: any MonitorProcess
@@ -106,6 +108,7 @@ package final class QuorumMonitor {
         // A monitor that is cut off hears no OSD, and must not mark them all down.
         if isServing { core?.tick() }
         refuseWithoutQuorum()
+        notifyWebhook()
     }
 
     /// Proposes the waiting epoch, and connects clients to the monitor that leads.
@@ -319,6 +322,39 @@ package final class QuorumMonitor {
     }
 }
 
+// MARK: - The dashboard and the webhook
+
+extension QuorumMonitor {
+    package var dashboardState: DashboardState {
+        DashboardState(records, identity: identity, voters: map.monitors.map(\.endpoint), outage: outage)
+    }
+
+    private func notifyWebhook() {
+        let now = process.nowMilliseconds
+        guard now >= nextWebhookCheck else { return }
+        nextWebhookCheck = now + 1000
+        guard let webhook = records.webhook else { return notifier = nil }
+        if notifier?.webhook.epoch != webhook.epoch { notifier = WebhookNotifier(webhook) }
+        guard let request = notifier?.tick(observation(for: webhook), now: now) else { return }
+        process.callWebhook(request) { [weak self] failure in
+            guard let self, notifier?.webhook.epoch == webhook.epoch else { return }
+            if let failure { process.logNotice("a call of the webhook has failed, and will be repeated: \(failure)") }
+            let result = notifier?.finishCall(failure: failure, now: nowMilliseconds, wallSeconds: wallSeconds)
+            if let result { core?.submitChange(.webhook(result)) }
+        }
+    }
+
+    private func observation(for webhook: WebhookRecord) -> WebhookNotifier.Observation {
+        let missing = quorum.missing?.monitors ?? []
+        let reporter = map.monitors.first { !missing.contains($0) }?.name ?? identity.name
+        let origin = WebhookMessage.Origin(
+            cluster: records.value(.clusterName) ?? "\(map.cluster)", monitor: identity.name, time: wallSeconds)
+        return WebhookNotifier.Observation(
+            stored: webhook, origin: origin, health: outage == nil ? core?.health.latest : nil,
+            outage: reporter == identity.name ? outage : nil, isServing: isServing)
+    }
+}
+
 // MARK: - The messenger's events
 
 extension QuorumMonitor {
@@ -393,6 +429,9 @@ extension QuorumMonitor: MonitorEnvironment {
     package var wallSeconds: UInt64 { process.wallSeconds }
     package func unguessable(_ count: Int) -> Bytes { process.unguessable(count) }
     package var poolInspector: PoolInspector? { process.poolInspector }
+    package func runInBackground(
+        _ query: @escaping @Sendable () -> CommandReply, then done: @escaping (CommandReply) -> Void
+    ) { process.runInBackground(query, then: done) }
     package var monitors: [QuorumMember] { quorum.reports }
     package func isKnown(_ epoch: Epoch, by monitor: MonitorRecord) -> Bool { quorum.isKnown(epoch, by: monitor) }
 

@@ -31,12 +31,16 @@ import Wire
 /// | `fs/` + name | `FileSystemRecord` as JSON; from level 10 on |
 /// | `balancer` | `on` or `off`; from level 6 on |
 /// | `usage/hour/` or `usage/day/` + index | samples of `UsageHistory`; from level 6 on |
+/// | `usage-month/` + index | its hourly averages of one day; from level 11 on |
 /// | `osd-journal/` + OSD | the newest record that its journal had |
 /// | `estranged/` + OSD | an epoch in which its history differs from the monitors', for which it was refused |
 /// | `noout/` + OSD, bucket or class | empty; there while these OSDs stay in |
 /// | `gateway/` + name | `GatewayRecord` |
 /// | `nvme-host/` + NQN | `NVMeHost` as JSON; from level 11 on |
 /// | `nvme-keys/` + NQN | its TLS keys as JSON; from level 11 on |
+/// | `dashboard` | `DashboardStatus` as JSON; from level 11 on |
+/// | `dashboard-user/` + name | `DashboardUser` as JSON; from level 11 on |
+/// | `webhook` | `WebhookRecord` as JSON; from level 11 on |
 /// | `key/` + name | a value of `config-key set` |
 /// | `time/` + what | when OSDs went up or down last, or in or out, in seconds since 1970 |
 /// | `log/` + channel | how many lines it has had |
