@@ -42,6 +42,7 @@ struct BackupScheduleCommand: ScheduleCommand {
                 "Read and check all backups this often, as in 4w. After damage, the next backup is a full one.",
                 valueName: "interval"))
         var verify: String?
+        @Flag(help: "Replace the present schedule to this target, if there is one.") var replace = false
         @OptionGroup var target: GroupScheduleSelector
         @OptionGroup var clientOptions: ClientOptions
 
@@ -69,10 +70,13 @@ struct BackupScheduleCommand: ScheduleCommand {
             if keepRemoved ?? verify != nil, let refusal = try await cluster.map().level.refusal(of: .poolBackups) {
                 throw CommandError(errno: EOPNOTSUPP, refusal)
             }
+            var arguments = ["for": scope.label, "to": to, "interval": record.interval, "keep": record.keep]
+            if replace { arguments["replace"] = "true" }
             try await ClusterConnection(cluster: cluster).silent.send(
-                "backup schedule add",
-                ["for": scope.label, "to": to, "interval": record.interval, "keep": record.keep],
-                input: record.json())
+                "backup schedule add", arguments, input: record.json())
+            if let old = known?.schedule, try await !cluster.backupScheduleRecords().map(\.id).contains(old.record.id) {
+                try await old.removeProgress()
+            }
             let next = TextFormat.time(times.next(after: UInt64(Images.systemTime().seconds)))
             clientOptions.output.printMessage(
                 "\(scope): to \(to) every \(times.intervalText) from \(next) on; each image keeps up to "

@@ -170,8 +170,11 @@ def test_backups_and_schedules(cluster, admin):
         ("trash", "add", "rbd trash purge", times | {"pool": "vms"}, {}),
     ]:
         listing = (*command.split(), "schedule", "ls", "--pool", "vms")
-        change(admin, f"schedule/{kind}/{verb}", **subject, **settings)
-        assert cluster.nacre.json(*listing)
+        change(admin, f"schedule/{kind}/{verb}", **subject, **settings, confirm="vms")
+        (first,) = cluster.nacre.json(*listing)
+        if settings:
+            change(admin, f"schedule/{kind}/set", **subject, **settings | {"keep": "2"}, confirm="vms")
+            assert cluster.nacre.json(*listing) == [first | {"keep": "2"}]
         change(admin, f"schedule/{kind}/remove", **subject)
         assert not cluster.nacre.json(*listing)
 

@@ -31,6 +31,7 @@ struct SnapshotScheduleCommand: ScheduleCommand {
                 months and 2 years that have one. A number alone keeps so many of the newest.
                 """, valueName: "periods"))
         var keep: String
+        @Flag(help: "Replace the present schedule, if there is one.") var replace = false
         @OptionGroup var target: GroupScheduleSelector
         @OptionGroup var clientOptions: ClientOptions
 
@@ -53,7 +54,7 @@ struct SnapshotScheduleCommand: ScheduleCommand {
                         """
                     )
                 }
-                try await schedules.add(schedule, keeping: keep, for: scope.subject)
+                try await schedules.add(schedule, keeping: keep, for: scope.subject, replacing: replace)
                 let next = TextFormat.time(schedule.next(after: UInt64(Images.systemTime().seconds)))
                 clientOptions.output.printMessage(
                     "\(scope): every \(schedule.intervalText) from \(next) on; \(count) images keep up to "

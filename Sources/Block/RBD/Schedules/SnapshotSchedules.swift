@@ -183,6 +183,13 @@ public struct SnapshotSchedules: Sendable {
     public func add(
         _ schedule: Schedule, keeping keep: Retention, for subject: SnapshotSchedule.Subject
     ) async throws(RBDError) {
+        try await add(schedule, keeping: keep, for: subject, replacing: false)
+    }
+
+    /// With `replacing`, a different schedule of the subject is replaced in one step.
+    package func add(
+        _ schedule: Schedule, keeping keep: Retention, for subject: SnapshotSchedule.Subject, replacing: Bool
+    ) async throws(RBDError) {
         if keep.keepsMonthsOrYears, let refusal = await images.pool.level.refusal(of: .longRetention) {
             throw RBDError(errno: Errno.notSupported, refusal)
         }
@@ -199,10 +206,13 @@ public struct SnapshotSchedules: Sendable {
             throw .contended(displayName(subject))
         }
         guard old.stored.definition != definition else { return }
-        throw RBDError(
-            errno: Errno.exists,
-            "'\(displayName(subject))' has a schedule, every \(old.stored.schedule.intervalText) keeping \(old.keep): remove that first"
-        )
+        guard replacing else {
+            throw RBDError(
+                errno: Errno.exists,
+                "'\(displayName(subject))' has a schedule, every \(old.stored.schedule.intervalText) keeping \(old.keep): remove that first"
+            )
+        }
+        try await images.perform([.setOmap(entries: [KeyValue(key, value)])], on: ImageNaming.schedules, "")
     }
 
     /// Removes a schedule, but not its snapshots. Throws ENOENT when there is none.

@@ -20,19 +20,21 @@ enum BackupScheduleCommands {
         guard draft.map.pools[PoolID(schedule.poolId)] != nil else {
             throw CommandFailure(ENOENT, "pool '\(Text.short(schedule.pool))' does not exist")
         }
-        let all = draft.records.backupSchedules
-        if let known = all.first(where: schedule.hasSameSubjectAndTarget) {
-            guard
-                (known.interval, known.startTime, known.keep) == (schedule.interval, schedule.startTime, schedule.keep),
+        if let known = draft.records.backupSchedules.first(where: schedule.hasSameSubjectAndTarget) {
+            if (known.interval, known.startTime, known.keep) == (schedule.interval, schedule.startTime, schedule.keep),
                 (known.keepRemovedSeconds, known.verifySeconds) == (schedule.keepRemovedSeconds, schedule.verifySeconds)
-            else {
+            {
+                return CommandResult(known)
+            }
+            guard arguments.flag("replace") else {
                 throw CommandFailure(
                     EEXIST,
                     "'\(Text.short(arguments.optional("for") ?? ""))' has a schedule to '\(known.target)', every "
                         + "\(known.interval) keeping \(known.keep): remove that first")
             }
-            return CommandResult(known)
+            draft.setRecord(MonitorRecords.backupScheduleKey(known.id), to: nil)
         }
+        let all = draft.records.backupSchedules
         guard all.count < MonitorBounds.backupSchedules else {
             throw CommandFailure(ENOSPC, "there are \(all.count) backup schedules, which is the limit: give pools one")
         }

@@ -1,4 +1,6 @@
 import Authentication
+import DashboardViews
+import RBD
 
 extension Change {
     private static let image = Parameter("image", "Image", .text(.name), help: "Default: all images of the pool.")
@@ -22,19 +24,21 @@ extension Change {
     static let schedules = [
         Change(
             "schedule/snapshot/set", "Schedule snapshots",
-            "This replaces the present schedule. Scheduled snapshots that it does not keep are removed.",
-            command: "rbd snap schedule add {interval} {start} --keep={keep} \(groupOptions)",
-            [.place, image, group, interval, start, keep], needs: .write(.place)),
+            "This replaces the present schedule, if there is one.",
+            command: "rbd snap schedule add {interval} {start} --keep={keep} \(groupOptions) --replace",
+            [.place, image, group, interval, start, keep], needs: .write(.place), confirming: .place,
+            loss: { try lossOfPruning("snapshots", $0.arguments) }),
         Change(
             "schedule/snapshot/remove", "Remove a snapshot schedule", "The snapshots that it has taken stay.",
             command: "rbd snap schedule rm \(groupOptions)", [.place, image, group], needs: .write(.place)),
         Change(
             "schedule/backup/set", "Schedule backups",
-            "This replaces the present schedule to the target. Scheduled backups that it does not keep are removed.",
+            "This replaces the present schedule to the target, if there is one.",
             command: "backup schedule add {interval} {start} --to={target} --keep={keep} "
-                + "--keep-removed={keep_removed} --verify={verify} \(groupOptions)",
+                + "--keep-removed={keep_removed} --verify={verify} \(groupOptions) --replace",
             [.place, image, group, .target, interval, start, keep, keepRemoved.optional, verify.optional],
-            needs: .read(.place), .command("backup schedule add", [.read, .write, .execute])),
+            needs: .read(.place), .command("backup schedule add", [.read, .write, .execute]), confirming: .place,
+            loss: { try lossOfPruning("backups", $0.arguments) }),
         Change(
             "schedule/backup/remove", "Remove a backup schedule", "The backups that it has made stay.",
             command: "backup schedule rm --to={target} \(groupOptions)", [.place, image, group, .target],
@@ -51,10 +55,19 @@ extension Change {
             "schedule/trash/add", "Schedule purges of the trash",
             "At these times, all expired images in the trash are removed for good.",
             command: "rbd trash purge schedule add {interval} {start} \(poolOptions)", [.place, interval, start],
-            needs: .write(.place)),
+            needs: .write(.place), confirming: .place,
+            loss: { try await Loss.ofPurging(PoolSpec(parsing: $0.arguments.required("pool")), for: $0.viewer()) }),
         Change(
             "schedule/trash/remove", "Remove a purge schedule", "The images in the trash stay.",
             command: "rbd trash purge schedule rm {interval} {start} \(poolOptions)", [.place, interval, start],
             needs: .write(.place)),
     ]
+
+    private static func lossOfPruning(_ items: String, _ arguments: Arguments) throws -> [String] {
+        let most = try Retention(parsing: arguments.required(keep.name)).most
+        return [
+            "Each image keeps up to \(most) of its scheduled \(items). From the next run on, the others are lost.",
+            arguments[keepRemoved.name].map { "The backups of a removed image are lost after \($0)." },
+        ].compactMap(\.self)
+    }
 }
