@@ -161,7 +161,7 @@ extension Images {
 
 extension Cluster {
     /// The schedules of a scope and of everything in it, under the current names.
-    fileprivate func backupSchedules(
+    package func backupSchedules(
         of scope: ScheduleTarget?, to target: String?
     ) async throws -> [(scope: ScheduleTarget, schedule: BackupSchedule)] {
         if let scope { _ = try await pool(named: scope.poolSpec.pool) }

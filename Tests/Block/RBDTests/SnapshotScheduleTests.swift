@@ -80,6 +80,19 @@ import RBD
                 == ["auto-2027-01-14-0000", "mine", "auto-2027-01-15-1600", "auto-2027-01-15-1700"])
     }
 
+    @Test(arguments: [SnapshotSchedule.Subject.place, .image("a")])
+    func replacedSchedulePrunesByItsNewRule(subject: SnapshotSchedule.Subject) async throws {
+        let (bench, many, few) = (Bench(), try Retention(parsing: "9"), try Retention(parsing: "1"))
+        try await bench.images.create("a", size: ByteCount(1 << 30))
+        try await bench.schedules.add(hourly, keeping: many, for: subject)
+        for _ in 0..<3 { try await bench.passHour() }
+        #expect(try await bench.schedules.expiredCount(for: subject, keeping: many) == 0)
+        #expect(try await bench.schedules.expiredCount(for: subject, keeping: few) == 2)
+        try await bench.schedules.add(hourly, keeping: few, for: subject, replacing: true)
+        try await bench.passHour()
+        #expect(try await bench.snapshots(of: "a") == ["auto-2027-01-15-1200"])
+    }
+
     /// A second gateway has a wrong clock whose error changes. It checks the schedules before or after the first.
     @Test(arguments: testSeeds(6)) func wrongClockPrunesNoExtraSnapshots(seed: UInt64) async throws {
         var random = SeededGenerator(seed: seed)

@@ -1,6 +1,7 @@
 """The API's changes run the commands, as jobs that the cluster's log records."""
 
 import contextlib
+import functools
 import os
 import shlex
 from pathlib import Path
@@ -146,6 +147,9 @@ def test_images_in_a_namespace(cluster, anna):
     assert change(anna, "image/flatten", image="vms/clone")["output"] == ""
     assert "parent" not in cluster.rbd.json("info", "vms/clone")
     change(anna, "snapshot/remove", **at, confirm="--help")
+    cluster.rbd("snap", "create", "vms/team/help@last")
+    assert "lost: last." in anna.get("/api/snapshot/purge/preview", image=at["image"])["loss"][0]
+    change(anna, "snapshot/purge", image=at["image"], confirm="help")
     change(anna, "image/trash", image=at["image"], confirm="help")
     (entry,) = cluster.rbd.json("trash", "ls", "vms/team")
     change(anna, "trash/restore", pool="vms/team", id=entry["id"], name="-back")
@@ -170,10 +174,12 @@ def test_backups_and_schedules(cluster, admin):
         ("trash", "add", "rbd trash purge", times | {"pool": "vms"}, {}),
     ]:
         listing = (*command.split(), "schedule", "ls", "--pool", "vms")
-        change(admin, f"schedule/{kind}/{verb}", **subject, **settings, confirm="vms")
+        change(admin, f"schedule/{kind}/{verb}", **subject, **settings, confirm=subject.get("image", "vms"))
         (first,) = cluster.nacre.json(*listing)
         if settings:
-            change(admin, f"schedule/{kind}/set", **subject, **settings | {"keep": "2"}, confirm="vms")
+            edited = subject | settings | {"keep": "2"}
+            assert f"keeps {settings['keep']}." in admin.get(f"/api/schedule/{kind}/set/preview", **edited)["loss"][0]
+            change(admin, f"schedule/{kind}/set", **edited, confirm="saved")
             assert cluster.nacre.json(*listing) == [first | {"keep": "2"}]
         change(admin, f"schedule/{kind}/remove", **subject)
         assert not cluster.nacre.json(*listing)
@@ -194,10 +200,15 @@ def test_s3_secrets_are_not_kept(cluster, admin):
 
 @soak
 def test_pools_and_hosts(cluster, admin):
+    assert "exists" in attempt(admin, "pool/create", pool="vms", copies=2)["error"]
     change(admin, "pool/create", pool="help", copies=2)
     change(admin, "pool/quota", pool="help", limit="max_bytes", value="1G")
     assert cluster.nacre.json("osd", "pool", "get-quota", "help")["quota_max_bytes"] == 1 << 30
     (host,) = [each["host"] for each in cluster.nacre.json("host", "ls") if each["osds"]]
+    assert "cannot move" in admin.get("/api/host/drain/preview", host=host)["loss"][0]
+    quota = functools.partial(admin.get, "/api/pool/quota/preview", pool="vms", limit="max_objects")
+    wait_until("the pool's objects are counted", lambda: quota(value="1")["loss"])
+    assert quota(value="0")["loss"] == quota(value="9999")["loss"] == []
     assert "Do not stop" in admin.get("/api/maintenance/start/preview", host=host)["loss"][0]
     change(admin, "maintenance/start", host=host)
     change(admin, "health/mute", code="OSD_FLAGS", duration="1h")

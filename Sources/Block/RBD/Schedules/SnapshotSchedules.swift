@@ -262,6 +262,27 @@ public struct SnapshotSchedules: Sendable {
         return needs.reduce(into: [:]) { $0[$1, default: 0] += 1 }
     }
 
+    /// How many of the present snapshots a schedule with this retention would try to prune.
+    package func expiredCount(for subject: SnapshotSchedule.Subject, keeping keep: Retention) async throws(RBDError)
+        -> Int
+    {
+        let (target, now) = (try await resolveTarget(subject), UInt64(images.now().seconds))
+        @Sendable func count(_ name: Name, in images: Images) async throws(RBDError) -> Int {
+            try await ScheduledSnapshots(images).expiredSnapshots(
+                of: images.info(name), keep, by: scheduleTag(target), at: now
+            ).count
+        }
+        if case .image(let name) = subject { return try await count(name, in: images) }
+        if case .group(let id) = target { return try await groups.expiredSnapshots(ofID: id, keep, at: now).count }
+        var counts: [Int] = []
+        for place in try await coveredNamespaces() {
+            counts += try await place.coveredImages().concurrentMap { name async throws(RBDError) in
+                try await count(name, in: place.images)
+            }
+        }
+        return counts.reduce(0, +)
+    }
+
     // MARK: Runs
 
     /// Takes the due snapshots and prunes old ones, unless another client is doing so. Returns the failures.

@@ -44,6 +44,7 @@ extension Route {
             handler: .loggedIn { call in
                 try change.requireRights(of: call.session.key, call.arguments)
                 try change.requireConfirmation(call.arguments)
+                try await change.check(call)
                 let id = try await call.site.jobs.start(change, for: call)
                 let job = try await call.site.jobs.job(id, for: Requester(call.session), waiting: answerTime)
                 if let failure = job.failure { throw failure }

@@ -3,6 +3,7 @@ import CommandSupport
 import Glibc
 import MonitorCommands
 import Reports
+import Wire
 
 extension Change {
     private static let copies = Parameter(
@@ -13,20 +14,21 @@ extension Change {
             "pool/create", "Create a pool", "A replicated pool for images.",
             command: "osd pool create {pool} --application=rbd --size={copies}",
             [.pool, copies.optional],
-            needs: .command("osd pool create")),
+            needs: .command("osd pool create"), check: requireNewPool),
         Change(
             "pool/quota", "Set a pool's quota", "At the limit, writes that need space fail.",
             command: "osd pool set-quota {pool} {limit} {value}",
             [
                 .pool, Parameter("limit", "Limit", .choice(["max_bytes", "max_objects"])),
                 Parameter("value", "Value", .text(.amount), help: "Bytes take a unit. 0 removes the limit."),
-            ], needs: .command("osd pool set-quota")),
+            ], needs: .command("osd pool set-quota"), loss: lossOfQuota),
     ]
 
     static let hosts = [
         Change(
             "osd/out", "Mark an OSD out", "Its data moves to other OSDs.", command: "osd out {id}", [.osd],
-            needs: .command("osd out")),
+            needs: .command("osd out"),
+            loss: { try await shortage(without: [Int32($0.arguments.integer("id") ?? 0)], $0) ?? [] }),
         Change(
             "osd/in", "Mark an OSD in", "It stores data again.", command: "osd in {id}", [.osd],
             needs: .command("osd in")),
@@ -58,9 +60,41 @@ extension Change {
             command: "health unmute {code}", [check], needs: .command("health unmute")),
     ]
 
+    /// As in Ceph, the command succeeds for an existing pool, whatever its number of copies.
+    private static func requireNewPool(_ call: Call) async throws {
+        let name = Name(call.arguments.required("pool"))
+        guard try await call.viewer().cluster.pools().contains(where: { $0.name == name }) else { return }
+        throw CommandError(errno: EEXIST, "pool '\(name)' exists already: choose another name")
+    }
+
+    private static func lossOfQuota(_ call: Call) async throws -> [String] {
+        let (name, value) = (Name(call.arguments.required("pool")), call.arguments.required("value"))
+        let space: SpaceReport = try await call.viewer().monitors.report("df")
+        guard let usage = space.pools.first(where: { $0.name == name })?.stats,
+            let number = Double(value.prefix(while: \.isNumber)), number > 0,
+            let factor = ByteCount.factor(of: value.drop(while: \.isNumber))
+        else { return [] }
+        let (used, text) =
+            call.arguments["limit"] == "max_bytes"
+            ? (usage.stored, TextFormat.bytes(usage.stored)) : (usage.objects, "\(usage.objects) objects")
+        guard Double(used) >= number * Double(factor) else { return [] }
+        return ["The pool stores \(text) already. With this limit, writes that need space fail at once."]
+    }
+
+    /// A warning if no PG of some pool would have a place for each copy.
+    private static func shortage(without osds: [Int32], _ call: Call) async throws -> [String]? {
+        var map = try await call.viewer().cluster.map()
+        for osd in osds { map.osds[OSDID(osd)]?.reweight = 0 }
+        let isEnough = map.poolsInOrder.allSatisfy { pool in
+            map.placements(of: pool).contains { $0.up.count { $0 != .none } >= pool.size }
+        }
+        return isEnough
+            ? nil : ["Its data cannot move: too few hosts or OSDs would remain for all copies. Add others first."]
+    }
+
     private static func lossOfDraining(_ call: Call) async throws -> [String] {
         let host = try await host(of: call)
-        return [
+        return try await shortage(without: host.osds, call) ?? [
             "The cluster loses \(TextFormat.bytes(host.bytes)) of its capacity.",
             "Up to \(TextFormat.bytes(host.bytesUsed)) move to other hosts. No data is lost.",
         ]

@@ -54,6 +54,10 @@ extension Change {
             "snapshot/remove", "Remove a snapshot", "This cannot be undone.",
             command: "rbd snap rm {image}@{snapshot}", [.image, .snapshot], needs: .write(.image),
             confirming: .snapshot, loss: { try await Loss.ofRemoving(snapshot: $0.arguments.spec, for: $0.viewer()) }),
+        Change(
+            "snapshot/purge", "Remove all snapshots", "This cannot be undone.", command: "rbd snap purge {image}",
+            [.image], needs: .write(.image), confirming: .image,
+            loss: { try await Loss.ofPurging(snapshotsOf: $0.arguments.spec, for: $0.viewer()) }),
     ]
 
     private static let openTarget = Right.command(BackupTargetRecord.fetchCommand, [.read, .execute])

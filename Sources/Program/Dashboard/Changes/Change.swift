@@ -10,11 +10,13 @@ package struct Change: Sendable {
     let summary: String
     let description: String
     let rights: [Right]
+    /// Refuses a request that the command would ignore.
+    let check: @Sendable (Call) async throws -> Void
     /// Says what the change would cost. It gets all required arguments of the command.
     let loss: @Sendable (Call) async throws -> [String]
     private let template: String
     private let commandParameters: [Parameter]
-    private let confirmed: Parameter?
+    private let confirmed: [Parameter]
 
     package static let all: [Change] = [images, snapshots, backups, schedules, pools, hosts, s3, health].flatMap { $0 }
 
@@ -22,20 +24,22 @@ package struct Change: Sendable {
         "confirm", "Confirm", .text(.any), help: "The name of what is affected, as the preview gives it.")
 
     /// In `command`, `{size}` stands for a parameter, and `{pool.name}` and `{pool.namespace}` for the parts of a
-    /// place. A word is left out if its optional value is missing. A destructive change is `confirming` a parameter:
-    /// the user must type its value, without the pool.
+    /// place. A word is left out if its optional value is missing. A destructive change is `confirming` parameters:
+    /// the user must type the value of the first that is given, for an image without its pool.
     init(
         _ path: String, _ summary: String, _ description: String, command: String, _ parameters: [Parameter],
-        needs rights: Right..., confirming confirmed: Parameter? = nil,
+        needs rights: Right..., confirming confirmed: Parameter...,
+        check: @escaping @Sendable (Call) async throws -> Void = { _ in },
         loss: @escaping @Sendable (Call) async throws -> [String] = { _ in [] }
     ) {
         (self.path, self.summary, self.description, self.rights) = (path, summary, description, rights)
-        (template, commandParameters, self.confirmed, self.loss) = (command, parameters, confirmed, loss)
+        (template, commandParameters, self.confirmed) = (command, parameters, confirmed)
+        (self.check, self.loss) = (check, loss)
     }
 
     var id: String { path.replacing("/", with: "_") }
 
-    package var parameters: [Parameter] { commandParameters + (confirmed == nil ? [] : [Self.confirmation]) }
+    package var parameters: [Parameter] { commandParameters + (confirmed.isEmpty ? [] : [Self.confirmation]) }
 
     func isComplete(_ arguments: Arguments) -> Bool {
         commandParameters.allSatisfy { !$0.isRequired || arguments[$0.name] != nil }
@@ -90,7 +94,9 @@ package struct Change: Sendable {
     }
 
     func nameToConfirm(_ arguments: Arguments) -> Name? {
-        guard let confirmed, let value = arguments[confirmed.name] else { return nil }
+        guard let confirmed = confirmed.first(where: { arguments[$0.name] != nil }),
+            let value = arguments[confirmed.name]
+        else { return nil }
         return Name(confirmed.kind == .text(.image) ? value.split(atByte: "/").last ?? value : value)
     }
 

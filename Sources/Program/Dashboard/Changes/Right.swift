@@ -33,8 +33,9 @@ enum Right {
             let isAllowed = capabilities.rights(in: place.pool).missing(.read, on: anyObject).isEmpty
             return isAllowed ? nil : "osd 'profile rbd-read-only' in that pool"
         case .command(let words, let rights):
-            let letters = "r" + (rights.contains(.write) ? "w" : "") + (rights.contains(.execute) ? "x" : "")
-            return capabilities.allowsCommand(words, [:], needing: rights) ? nil : "mon 'allow \(letters)'"
+            // The right `x` shows all keys, so it is not recommended.
+            let needed = rights.contains(.execute) ? "the rights of an administrator" : "mon 'allow rw'"
+            return capabilities.allowsCommand(words, [:], needing: rights) ? nil : needed
         case .s3:
             let isAllowed = capabilities.rights(in: Self.s3Index, for: "s3").poolWide.contains(.write)
             return isAllowed ? nil : "osd 'allow rwx pool=\(Self.s3Index)'"
