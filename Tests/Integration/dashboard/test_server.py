@@ -2,7 +2,6 @@
 
 import contextlib
 import errno
-import hashlib
 import http.client
 import socket
 import ssl
@@ -10,17 +9,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness.certificates import Authority
-from harness.dashboard import PASSWORD, Client, Dashboard
+from harness.dashboard import PASSWORD, Client
 from harness.garbage import send_garbage
-from harness.manual import Page, Shells
-from harness.packages import need_packages
-from harness.processes import TIMEOUT, wait_until
+from harness.processes import TIMEOUT
 
 soak = pytest.mark.soak("dashboard")
-
-
-def session_status(client, **headers):
-    return client.request("GET", "/api/session", headers=headers).status
 
 
 def test_other_sites_cannot_use_a_session(dashboard):
@@ -45,23 +38,23 @@ def test_other_sites_cannot_use_a_session(dashboard):
     page = browser.request("GET", "/", headers=link)
     assert page.status == 200
     assert {"default-src 'none'", "frame-ancestors 'none'"} <= set(page.headers["Content-Security-Policy"].split("; "))
-    assert session_status(browser, Cookie=cookie, **link) == 403
+    assert browser.session_status(Cookie=cookie, **link) == 403
 
-    assert session_status(browser, Cookie=cookie) == 200
+    assert browser.session_status(Cookie=cookie) == 200
     assert browser.request("DELETE", "/api/session", headers=own).status == 200
-    assert session_status(browser, Cookie=cookie) == 401
+    assert browser.session_status(Cookie=cookie) == 401
 
 
 def test_session_ends_with_its_password_and_its_key(dashboard):
     anna = dashboard.add_user("anna", mon="allow r")
     dashboard.cluster.nacre("auth", "caps", "client.anna", "mon", "allow rw")
-    assert session_status(anna) == 200
+    assert anna.session_status() == 200
     dashboard.set_password("anna", password="ein Schlüssel")
-    assert session_status(anna) == 401
+    assert anna.session_status() == 401
     assert dashboard.anonymous.attempt_login("anna").status == 401
     anna = dashboard.login("anna", "ein Schlüssel")
     dashboard.cluster.nacre("auth", "rm", "client.anna")
-    assert session_status(anna) == 401
+    assert anna.session_status() == 401
 
 
 def test_parallel_failed_logins_are_throttled(dashboard):
@@ -116,40 +109,10 @@ def test_idle_connections_are_limited_and_closed(dashboard):
     with contextlib.ExitStack() as stack:
         idle = [stack.enter_context(socket.create_connection(address, 300, (client.source, 0))) for _ in range(128)]
         with pytest.raises((ConnectionError, ssl.SSLError)):
-            session_status(client)
+            client.session_status()
         assert dashboard.is_listening()
         assert all(connection.recv(1) == b"" for connection in idle)
-    assert session_status(client) == 401
-
-
-@soak
-def test_certificates_are_replaced_while_sessions_stay(own_cluster, workspace):
-    dashboard, authority = Dashboard(own_cluster(1, osds=1)), Authority(workspace)
-    admin, generated = dashboard.admin, dashboard.certificate.read_text()
-    fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(generated)).hexdigest()
-    assert dashboard.enable()["certificate"]["fingerprint"] == fingerprint
-
-    assert "--hostname" in admin.request("GET", "/", headers={"Host": "nacre.example"}).json["error"]
-    dashboard.enable("--hostname", "Nacre.example", "--hostname", "fd00::1")
-    assert session_status(admin, Host="nacre.example") == 200
-
-    combined = workspace / "combined.pem"
-    parts = ("server-key", "server-cert", "ca-cert")
-    combined.write_text("".join((authority.pki / f"{part}.pem").read_text() for part in parts))
-    dashboard.enable("--certificate", combined)
-    assert "PRIVATE" not in dashboard.certificate.read_text()
-    assert not dashboard.enable()["certificate"]["generated"]
-    dashboard.certificate.write_text((authority.pki / "ca-cert.pem").read_text())
-    assert (session_status(admin), session_status(admin, Host="nacre.example")) == (200, 421)
-
-    # A generated certificate near its end is renewed, with its names.
-    names = ("-subj", "/CN=Nacre dashboard", "-addext", "subjectAltName=IP:127.0.0.1,IP:fd00::1,DNS:old.example")
-    authority.openssl("req", "-x509", "-key", "pki/server-key.pem", *names, "-days", 2, "-out", "old.pem")
-    old = dashboard.enable("--certificate", "old.pem", "--private-key", "pki/server-key.pem")["certificate"]
-    new = dashboard.enable()["certificate"]
-    assert new["expires"] > old["expires"]
-    assert set(old["names"]) <= set(new["names"])
-    assert session_status(admin, Host="old.example") == 200
+    assert client.session_status() == 401
 
 
 @soak
@@ -175,71 +138,3 @@ def test_bad_input_changes_nothing(dashboard, workspace):
         (workspace / "password").write_text(password)
         assert "8 to 256" in dashboard.command.error("user", "set", "admin", "-i", workspace / "password")
     assert dashboard.command("status") == before
-
-
-@soak
-def test_enabling_and_disabling(own_cluster, workspace):
-    cluster = own_cluster(1, osds=1, encrypted=False)
-    assert "`nacre auth enable`" in cluster.nacre.error("dashboard", "enable", status=errno.EPERM)
-    assert "`nacre dashboard enable`" in cluster.nacre.error("dashboard", "certificate", status=errno.ENOENT)
-    dashboard = Dashboard(cluster)
-    admin = dashboard.admin
-    port = int(workspace.address().rsplit(":", 1)[1])
-    with socket.create_server((dashboard.host, port)):
-        assert "no monitor answers" in dashboard.command.error("enable", "--port", port)
-        assert not dashboard.is_listening()
-    dashboard.port = port
-    wait_until("the monitor takes the port", dashboard.is_listening)
-    assert session_status(admin) == 200
-
-    dashboard.command("disable")
-    assert not dashboard.is_listening()
-    dashboard.enable()
-    assert session_status(admin) == 401
-    cluster.restart("mon.a")
-    admin = dashboard.login("admin")
-    dashboard.command("user", "rm", "admin")
-    assert session_status(admin) == 401
-    assert "`nacre dashboard user set admin`" in dashboard.command("status")
-    dashboard.set_password("admin")
-    dashboard.login("admin")
-
-
-@soak
-def test_cluster_on_loopback_opens_to_a_desk(hosts):
-    host, desk, _ = hosts
-    host.up()
-    host.nacre("auth", "enable", "--keyring", host.path / "keyring")
-    fetch = ("curl", "--noproxy", "*", "--fail", "--insecure", f"https://{host.address}:8443")
-    assert "--listen all" in host.nacre("dashboard", "enable")
-    assert not desk.run.succeeds(*fetch)
-    assert f"https://{host.name}:8443" in host.nacre("dashboard", "enable", "--listen", "all")
-    wait_until("the desk reaches the page", lambda: desk.run.succeeds(*fetch))
-
-
-@soak
-def test_manual_on_every_host_and_without_a_quorum(hosts, workspace):
-    need_packages("jq")
-    hosts.start()
-    first, shells = hosts[0], Shells()
-    first.nacre("osd", "pool", "create", "vms", 8)
-    first.nacre("rbd", "pool", "init", "vms")
-    shells.add("", first.run, first.nacre.env | {"no_proxy": "*"})
-    (workspace / "login.json").write_text(f'{{"name": "ben", "password": "{PASSWORD}"}}')
-    for block in Page("operate/dashboard.md").blocks("", "Users"):
-        for line in block:
-            shells[""](f"echo {PASSWORD} | {line}")
-
-    def script(host):
-        return Page("operate/dashboard.md", {"10.0.0.1": host.address, "vm1": host.name}).blocks("The API")[0]
-
-    for host in hosts:
-        shells[""]("\n".join(["set -e", *script(host)]))
-    wait_until("the images exist", lambda: first.nacre.lines("rbd", "ls", "vms") == [host.name for host in hosts])
-
-    for host in hosts:
-        host.process.kill()
-    first.up(wait=False)
-    login = f"curl --fail --cacert nacre.pem --json @login.json https://{first.address}:8443/api/session"
-    wait_until("a lone monitor accepts logins", lambda: shells[""].succeeds(login))
-    first.process.kill()

@@ -53,6 +53,9 @@ class Client:
         assert response.status == 200, response.body
         return response.json
 
+    def session_status(self, **headers):
+        return self.request("GET", "/api/session", headers=headers).status
+
     def attempt_login(self, name, password=PASSWORD):
         return self.request("POST", "/api/session", {"name": name, "password": password})
 
