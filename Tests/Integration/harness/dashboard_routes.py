@@ -44,7 +44,7 @@ def perform(client, change, **values):
 
 
 class Content:
-    """Fills the pools `rbd` and PRIVATE. Each has a clone of the other's image. The only backup target is a directory."""
+    """Fills the pools `rbd` and PRIVATE. Each has a clone of the other's image. The backup target is a directory."""
 
     def __init__(self, dashboard):
         cluster, admin = dashboard.cluster, dashboard.admin
@@ -81,7 +81,7 @@ class Content:
             "osd": {"id": 0},
             "pool": {"name": pool, "limit": "max_bytes", "value": "1G"},
             "s3": {"user": PRIVATE, "access_key": self.key["access_key"], "confirm": PRIVATE},
-            "schedule_": {"image": name},
+            "schedule_": {"image": name, "confirm": pool},
             "snapshot_remove": {"confirm": snapshot},
             "trash": {"id": trashed, "confirm": trashed},
         }
