@@ -94,7 +94,7 @@ def test_life_of_an_image_whose_name_is_markup(cluster, tab):
     assert tab.evaluate("document.images.length") == 0
 
 
-def test_flatten_and_delete(cluster, tab):
+def test_flatten_and_remove(cluster, tab):
     cluster.create_image("vms/base", "1M")
     cluster.rbd("snap", "create", "vms/base@gold")
     cluster.rbd("clone", "vms/base@gold", "vms/child")
@@ -103,11 +103,11 @@ def test_flatten_and_delete(cluster, tab):
     tab.change("Flatten")
     assert "parent" not in cluster.rbd.json("info", "vms/child")
     tab.visit("image", name="vms/base")
-    tab.change("Delete", near="gold", confirm="gold")
+    tab.change("Remove", near="gold", confirm="gold")
     assert cluster.rbd.json("snap", "ls", "vms/base") == []
     image_id = cluster.rbd.json("info", "vms/base")["id"]
     tab.change("Move to trash", confirm="base")
-    tab.change("Delete", near=image_id, confirm=image_id)
+    tab.change("Remove", near=image_id, confirm=image_id)
     assert cluster.rbd.json("trash", "ls", "vms") == []
 
 
@@ -142,10 +142,11 @@ def test_back_up_and_restore(cluster, tab):
 def test_editing_a_schedule_keeps_its_other_values(cluster, tab, heading, command, fields):
     listing = cluster.nacre.extended(*command.split(), "schedule", "ls", "--pool", "vms")
     tab.click("Schedules")
-    tab.change("Add schedule", near=heading, pool="vms", interval="52w", start="02:30", keep="7d,4w", **fields)
+    tab.click("Add schedule", near=heading)
+    tab.finish(pool="vms", interval="52w", start="02:30", keep="7d,4w", **fields, confirm="vms")
     (added,) = listing.json()
     assert added["keep"] == "7d,4w"
-    tab.change("Edit", keep="3d")
+    tab.change("Edit", keep="3d", confirm="vms")
     assert listing.json() == [added | {"keep": "3d"}]
     tab.change("Remove")
     assert listing.json() == []
@@ -154,7 +155,7 @@ def test_editing_a_schedule_keeps_its_other_values(cluster, tab, heading, comman
 def test_schedule_of_the_trash(cluster, tab):
     listing = cluster.rbd.extended("trash", "purge", "schedule", "ls", "--pool", "vms")
     tab.click("Schedules")
-    tab.change("Add schedule", near="trash", pool="vms", interval="52w", start="03:00")
+    tab.change("Add schedule", near="trash", pool="vms", interval="52w", start="03:00", confirm="vms")
     assert listing.json()
     tab.change("Remove")
     assert not listing.json()
@@ -219,7 +220,7 @@ def test_s3_users_and_keys(cluster, tab):
     assert second["secret_key"] not in tab.text()
     gateway.client(key=second).delete_bucket(Bucket="photos")
     gateway.stop()
-    tab.change("Delete", confirm="shop")
+    tab.change("Remove", confirm="shop")
     assert cluster.nacre.json("s3", "user", "ls") == []
 
 
