@@ -31,7 +31,8 @@ def check_statuses(responses, allowed):
 
 
 def check_hidden(responses, text):
-    assert {name: each.body for name, each in responses.items() if text.encode() in each.body} == {}
+    found = [f"{name}: {each.body}" for name, each in responses.items() if text.encode() in each.body]
+    assert not found, "\n".join(found)
 
 
 def complete(send):
@@ -39,9 +40,11 @@ def complete(send):
 
     def attempt():
         responses = send()
-        return all(b'"unknown":"' not in each.body and each.status != 503 for each in responses.values()) and responses
+        check_hidden(responses, '"unknown":"')
+        assert 503 not in [each.status for each in responses.values()]
+        return responses
 
-    return wait_until("all parts are known", attempt)
+    return wait_until("all parts are known", attempt, ignored=(AssertionError,))
 
 
 def check_without_login(dashboard, routes):

@@ -81,7 +81,7 @@ import Wire
         let lines = try [LogReport](json: try world.run("log last", ["channel": "audit", "num": "3"]).output)
         #expect(lines.map(\.pool) == ["old", nil, "rbd"] && lines.map(\.user) == ["anna", nil, nil])
         #expect(lines[0].message == "from='::1' user='anna' entity='client.anna' cmd='a?b': finished")
-        #expect(lines[0].namespace == "n")
+        #expect(lines[0].namespace == "n" && world.notes.contains(lines[0].message))
     }
 
     @Test func levelTenGetsNoNewRecords() throws {

@@ -24,9 +24,13 @@ import Wire
         #expect(network.messages(in: 30).isEmpty)
         try network.command("osd set", ["key": "noout"])
         #expect(try network.message(in: 17).hasPrefix("Nacre lab: HEALTH_WARN\nOSDMAP_FLAGS: noout flag(s) set"))
-        try network.command("osd set", ["key": "noscrub"])
-        #expect(network.messages(in: 290).isEmpty)
-        #expect(try network.message(in: 20).contains("noscrub"))
+        for flag in ["noscrub", "nodown"] {
+            try network.command("osd set", ["key": flag])
+            #expect(network.messages(in: 290).isEmpty)
+            #expect(try network.message(in: 20).contains(flag))
+            try network.command("osd unset", ["key": flag])
+            #expect(network.messages(in: 20).isEmpty)
+        }
         try network.command("health mute", ["code": "OSDMAP_FLAGS"])
         #expect(network.messages(in: 60) == ["Nacre lab: HEALTH_OK\nMuted: OSDMAP_FLAGS"])
     }
@@ -88,11 +92,26 @@ import Wire
         dead.forEach(network.kill)
         #expect(try network.message(in: 40).hasPrefix("Nacre lab: mon.\(reporter) has lost the quorum\nno quorum"))
         try dead.forEach(network.start)
-        #expect(network.messages(in: 20) == ["Nacre lab: mon.\(reporter) has a quorum again"])
+        #expect(network.messages(in: 30) == ["Nacre lab: mon.\(reporter) has a quorum again", "Nacre lab: HEALTH_OK"])
+    }
+
+    @Test func outageEndsAlsoIfItsReporterHasRestarted() throws {
+        let names = ["a", "b", "c"], network = try network(names)
+        names.dropLast().forEach(network.kill)
+        #expect(try network.message(in: 30).contains("has lost the quorum"))
+        network.kill("c")
+        try names.forEach(network.start)
+        #expect(network.messages(in: 40) == ["Nacre lab: HEALTH_OK"])
     }
 
     @Test(arguments: [
         ("slack", #"{"text":"Nacre &lt;!here&gt;&amp;: HEALTH_OK"}"#),
+        (
+            "teams",
+            #"{"type":"message","attachments":[{"contentType":"application/vnd.microsoft.card.adaptive","#
+                + #""content":{"type":"AdaptiveCard","version":"1.2","body":[{"type":"RichTextBlock","#
+                + #""inlines":[{"type":"TextRun","text":"Nacre <!here>&: HEALTH_OK"}]}]}}]}"#
+        ),
         ("discord", #"{"content":"Nacre <!here>&: HEALTH_OK","allowed_mentions":{"parse":[]}}"#),
     ])
     func namesStayTextInChats(type: String, body: String) throws {

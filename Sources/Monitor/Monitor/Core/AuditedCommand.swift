@@ -7,10 +7,10 @@ struct AuditedCommand {
     private let request: CommandRequest
     private let command: String
 
-    /// Nil for changes that programs make automatically, and for the command that writes its own line.
+    /// Nil for changes that programs make automatically.
     init?(_ request: CommandRequest) {
         (self.request, command) = (request, CommandTable.fullCommand(request.words))
-        if command.hasPrefix("osd pool selfmanaged-snap ") || request.words == AuditEntry.words { return nil }
+        if command.hasPrefix("osd pool selfmanaged-snap ") { return nil }
     }
 
     func text(by peer: MonitorPeer, _ reply: CommandReply) -> String {

@@ -126,6 +126,8 @@ extension MonitorCore {
 
     /// Writes a command to the audit log.
     func audit(_ request: CommandRequest, by id: SessionID, _ reply: CommandReply, _ draft: inout MapDraft) {
+        // That command has written its line. The daemon's log keeps it when the channel has dropped it.
+        if request.words == AuditEntry.words { return process.logNotice(reply.message) }
         guard !Self.isReport(request), let command = AuditedCommand(request), let peer = sessions[id]?.peer else {
             return
         }

@@ -351,6 +351,7 @@ extension QuorumMonitor {
             cluster: records.value(.clusterName) ?? "\(map.cluster)", monitor: identity.name, time: wallSeconds)
         return WebhookNotifier.Observation(
             stored: webhook, origin: origin, health: outage == nil ? core?.health.latest : nil,
+            followsOutage: core?.watch.followsOutage == true,
             outage: reporter == identity.name ? outage : nil, isServing: isServing)
     }
 }

@@ -10,6 +10,8 @@ struct WebhookNotifier {
         var origin: WebhookMessage.Origin
         /// Nil unless this monitor leads.
         var health: HealthReport?
+        /// True if there was no quorum before this monitor began to lead.
+        var followsOutage: Bool
         /// Why there is no quorum, if this monitor is the one to report that.
         var outage: String?
         var isServing: Bool
@@ -50,7 +52,9 @@ struct WebhookNotifier {
     private mutating func nextMessage(_ seen: Observation, isOutage: Bool, now: UInt64) -> WebhookMessage? {
         if isOutage, !hasReportedOutage, let reason = seen.outage { return .quorumLost(reason, from: seen.origin) }
         if hasReportedOutage, seen.isServing { return .quorumRestored(from: seen.origin) }
-        guard let health = seen.health, let findings = comparison.dueFindings(in: health, after: webhook, now: now)
+        guard let health = seen.health,
+            let findings = comparison.dueFindings(
+                in: health, after: &webhook, followsOutage: seen.followsOutage, now: now)
         else { return nil }
         return .health(findings, after: webhook.findings ?? [], in: health, from: seen.origin)
     }

@@ -24,6 +24,14 @@ package struct WebhookRequest: Hashable, Sendable {
             body = json(["text": text.replacing(">", with: "&gt;")])
         case .discord:
             body = json(["content": message.text, "allowed_mentions": JSONFields([("parse", [String]())])])
+        case .teams:
+            // Unlike a `TextBlock`, a `TextRun` is not read as Markdown.
+            let blocks = message.text.split(separator: "\n").map { line -> JSONFields in
+                ["type": "RichTextBlock", "inlines": [["type": "TextRun", "text": String(line)] as JSONFields]]
+            }
+            let card: JSONFields = ["type": "AdaptiveCard", "version": "1.2", "body": blocks]
+            let attachment: JSONFields = ["contentType": "application/vnd.microsoft.card.adaptive", "content": card]
+            body = json(["type": "message", "attachments": [attachment]])
         case .ntfy:
             let (priority, icon) =
                 switch message.status {

@@ -119,6 +119,6 @@ enum DashboardCommands {
         line.pool = entry.pool.flatMap { draft.map.pool(named: $0)?.id }
         line.namespace = entry.namespace.flatMap { $0.isEmpty ? nil : Name(cut($0.text)) }
         draft.log(line, in: .audit)
-        return CommandResult("")
+        return CommandResult(line.text)
     }
 }

@@ -11,7 +11,7 @@ enum WebhookCommands {
             "webhook set", "Send changes of health, and the loss of the quorum, to a URL.",
             discussion: "The URL is a secret, so it is read from a file. The first message has the current health.",
             .change(change))
-        @Option(help: "json, slack, discord or ntfy. Default: what the URL's host suggests, or else json.")
+        @Option(help: "json, slack, discord, teams or ntfy. Default: what the URL's host suggests, or else json.")
         var type: String?
         static var inputKind: String? { "a file with the URL" }
         var arguments: [String: String] { type.map { ["type": $0] } ?? [:] }
@@ -23,7 +23,8 @@ enum WebhookCommands {
         try draft.require(.webhook)
         let url = try WebhookURL(arguments.input), name = arguments.optional("type") ?? url.likelyKind.rawValue
         guard let kind = WebhookRecord.Kind(rawValue: name) else {
-            throw CommandFailure(EINVAL, "there is no type '\(Text.short(name))': give json, slack, discord or ntfy")
+            throw CommandFailure(
+                EINVAL, "there is no type '\(Text.short(name))': give json, slack, discord, teams or ntfy")
         }
         return try start(url.text, kind, &draft)
     }
@@ -120,6 +121,9 @@ private struct WebhookURL {
         switch host {
         case "hooks.slack.com", "chat.googleapis.com": .slack
         case "discord.com", "discordapp.com": .discord
+        case _
+        where [".api.powerplatform.com", ".logic.azure.com", ".webhook.office.com"].contains(where: host.hasSuffix):
+            .teams
         default: host.hasPrefix("ntfy.") ? .ntfy : .json
         }
     }

@@ -5,7 +5,7 @@ import Wire
 package struct WebhookRecord: Report, Hashable, Sendable {
     /// The form of the requests.
     package enum Kind: String, Codable, CaseIterable, Sendable {
-        case json, slack, discord, ntfy
+        case json, slack, discord, teams, ntfy
     }
 
     /// A health check that fails, and is not muted.

@@ -197,7 +197,7 @@ final class MonitorNetwork {
         host.run = number
         host.written = now
         let log = try #require(try MapLog.open(host.store))
-        let place = UInt32(["a", "b", "c", "d"].firstIndex(of: name)! + 1)
+        let place = UInt32(["a", "b", "c", "d", "e"].firstIndex(of: name)! + 1)
         var start = QuorumMonitor.Start(log: log, incarnation: number, number: place + (host.join.isEmpty ? 0 : 10))
         start.contacts = host.join
         host.monitor = try QuorumMonitor(
