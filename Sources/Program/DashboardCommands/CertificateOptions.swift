@@ -1,10 +1,8 @@
 import ArgumentParser
-import ClusterMap
 import CommandSupport
 import Glibc
 import MonitorModel
 import NIOCore
-import RADOS
 import Reports
 import SecureTransport
 
@@ -16,7 +14,7 @@ struct CertificateOptions: ParsableArguments {
     var privateKey: String?
     @Option(
         help: ArgumentHelp(
-            "Generate a certificate for this name, and for the monitors' addresses. May be repeated.", valueName: "name"
+            "Use a generated certificate, and add this name to it. May be repeated.", valueName: "name"
         ))
     var hostname: [String] = []
 
@@ -63,19 +61,20 @@ struct CertificateOptions: ParsableArguments {
 
     /// Keeps the stored certificate if it still serves, because browsers warn of each new one.
     func renew(_ stored: DashboardCertificate?, for hosts: [String]) throws -> DashboardCertificate {
-        guard let stored, let old = Certificate(pem: stored.chain), old.isGenerated || hostname.isEmpty else {
-            return try Self.generate(for: hostname + hosts)
+        let names = hostname + hosts.filter { Self.isAddress($0) || Self.isHostName($0) }
+        guard let stored, let old = Certificate(pem: stored.chain) else { return try Self.generate(for: names) }
+        guard old.isGenerated || hostname.isEmpty else {
+            Notice.printMessage("--hostname replaces your certificate: to return to it, give --certificate")
+            return try Self.generate(for: names)
         }
         let isDue = stored.expires <= Self.now + Self.renewalSeconds
-        if old.isGenerated, isDue || !(hostname + hosts).allSatisfy(old.covers) {
-            return try Self.generate(for: (hostname.isEmpty ? old.names : hostname) + hosts)
-        }
+        if old.isGenerated, isDue || !names.allSatisfy(old.covers) { return try Self.generate(for: old.names + names) }
         if isDue { Notice.printMessage("your certificate needs renewal: give a new one with --certificate") }
         return stored
     }
 
     private static func generate(for hosts: [String]) throws -> DashboardCertificate {
-        let names = Set((hosts + ["localhost", HostName.current]).map { address($0) ?? $0.lowercased() }).sorted()
+        let names = Set(hosts.map { address($0) ?? $0.lowercased() }).sorted()
         let (pem, key) = try Certificate.generate(
             subject: Certificate.generatedSubject, hostNames: names.filter(isHostName),
             addresses: names.filter(isAddress), days: validDays)

@@ -1,7 +1,9 @@
 import ClusterMap
 import CommandSupport
 import DashboardServer
+import MonitorCommands
 import MonitorModel
+import RADOS
 import SecureTransport
 import Tasks
 
@@ -14,6 +16,14 @@ struct DashboardAdministration {
     func status() async throws -> DashboardStatus { try await administration.report("dashboard get") }
 
     func users() async throws -> [DashboardUserReport] { try await administration.report("dashboard user ls") }
+
+    /// The addresses and names by which browsers may reach the monitors' hosts.
+    func serverNames() async throws -> [String] {
+        let all: [HostReport] = try await administration.report("host ls")
+        let isLocal = hosts.contains { Endpoint(host: $0, port: 0).isLoopback }
+        let local = isLocal ? ["localhost", HostName.current] : ["localhost"]
+        return hosts + all.filter { !$0.monitors.isEmpty }.map(\.host) + local
+    }
 
     /// With `waiting`, the hosts get some time to apply the settings.
     func report(waiting: Bool = false) async throws -> DashboardReport {

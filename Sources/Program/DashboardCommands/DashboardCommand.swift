@@ -40,11 +40,11 @@ package struct DashboardCommand: AsyncParsableCommand {
         func run() async throws {
             let given = try certificateOptions.read()
             try await clientOptions.withDashboard { dashboard in
-                let former = try await dashboard.status().settings
+                let former = try await dashboard.status().settings, names = try await dashboard.serverNames()
                 let settings = DashboardSettings(
                     port: port.map { UInt16($0) } ?? former?.port ?? Self.standardPort,
                     listensEverywhere: listen.map { $0 == .all } ?? former?.listensEverywhere ?? false,
-                    certificate: try given ?? certificateOptions.renew(former?.certificate, for: dashboard.hosts))
+                    certificate: try given ?? certificateOptions.renew(former?.certificate, for: names))
                 try await dashboard.administration.send("dashboard enable", [:], input: settings.json())
                 let report = try await dashboard.report(waiting: true)
                 clientOptions.output.show(report, plain: \.text)

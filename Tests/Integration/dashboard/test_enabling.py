@@ -22,7 +22,8 @@ def test_certificates_are_replaced_while_sessions_stay(own_cluster, workspace):
     assert dashboard.enable()["certificate"]["fingerprint"] == fingerprint
 
     assert "--hostname" in admin.request("GET", "/", headers={"Host": "nacre.example"}).json["error"]
-    dashboard.enable("--hostname", "Nacre.example", "--hostname", "fd00::1")
+    dashboard.enable("--hostname", "Nacre.example")
+    dashboard.enable("--hostname", "fd00::1")
     assert admin.session_status(Host="nacre.example") == 200
 
     combined = workspace / "combined.pem"
@@ -33,6 +34,8 @@ def test_certificates_are_replaced_while_sessions_stay(own_cluster, workspace):
     assert not dashboard.enable()["certificate"]["generated"]
     dashboard.certificate.write_text((authority.pki / "ca-cert.pem").read_text())
     assert (admin.session_status(), admin.session_status(Host="nacre.example")) == (200, 421)
+
+    assert "replaces your" in dashboard.command.attempt("enable", "--hostname", "nacre.example").stderr
 
     # A generated certificate near its end is renewed, with its names.
     names = ("-subj", "/CN=Nacre dashboard", "-addext", "subjectAltName=IP:127.0.0.1,IP:fd00::1,DNS:old.example")
@@ -93,6 +96,8 @@ def test_manual_on_every_host_and_without_a_quorum(hosts, workspace):
     for block in Page("operate/dashboard.md").blocks("", "Users"):
         for line in block:
             shells[""](f"echo {PASSWORD} | {line}")
+
+    assert {host.name for host in hosts} <= set(first.nacre.json("dashboard", "status")["certificate"]["names"])
 
     def script(host):
         return Page("operate/dashboard.md", {"10.0.0.1": host.address, "vm1": host.name}).blocks("The API")[0]
