@@ -59,7 +59,7 @@ package enum Loss {
         }
     }
 
-    private static func describe(
+    static func describe(
         _ subject: String, in place: PoolSpec, _ viewer: Viewer,
         _ body: @escaping @Sendable (Images) async throws -> [String?]
     ) async throws -> [String] {

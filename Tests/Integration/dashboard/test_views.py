@@ -24,6 +24,8 @@ def names(listing):
 
 @pytest.fixture(scope="module")
 def cluster(dashboard):
+    # The gateway has started without a key.
+    dashboard.cluster.restart("nbd")
     return dashboard.cluster
 
 
