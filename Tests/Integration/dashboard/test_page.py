@@ -94,21 +94,26 @@ def test_life_of_an_image_whose_name_is_markup(cluster, tab):
     assert tab.evaluate("document.images.length") == 0
 
 
-def test_flatten_and_remove(cluster, tab):
-    cluster.create_image("vms/base", "1M")
-    cluster.rbd("snap", "create", "vms/base@gold")
-    cluster.rbd("clone", "vms/base@gold", "vms/child")
+def test_flatten_and_remove_in_a_namespace(cluster, tab):
+    cluster.rbd("namespace", "create", "vms/team")
+    cluster.create_image("vms/team/base", "1M")
+    cluster.rbd("snap", "create", "vms/team/base@gold")
+    cluster.rbd("clone", "vms/team/base@gold", "vms/child")
     tab.visit("image", name="vms/child")
-    tab.shows("vms/base@gold")
+    tab.shows("vms/team/base@gold")
     tab.change("Flatten")
     assert "parent" not in cluster.rbd.json("info", "vms/child")
-    tab.visit("image", name="vms/base")
+    for name in "one", "two":
+        cluster.rbd("snap", "create", f"vms/team/base@{name}")
+    tab.visit("image", name="vms/team/base")
     tab.change("Remove", near="gold", confirm="gold")
-    assert cluster.rbd.json("snap", "ls", "vms/base") == []
-    image_id = cluster.rbd.json("info", "vms/base")["id"]
+    assert [each["name"] for each in cluster.rbd.json("snap", "ls", "vms/team/base")] == ["one", "two"]
+    tab.change("Remove all", confirm="base")
+    assert cluster.rbd.json("snap", "ls", "vms/team/base") == []
+    image_id = cluster.rbd.json("info", "vms/team/base")["id"]
     tab.change("Move to trash", confirm="base")
     tab.change("Remove", near=image_id, confirm=image_id)
-    assert cluster.rbd.json("trash", "ls", "vms") == []
+    assert cluster.rbd.json("trash", "ls", "vms/team") == []
 
 
 def test_image_shows_its_user_and_a_refusal(cluster, tab):
@@ -130,7 +135,12 @@ def test_back_up_and_restore(cluster, tab):
     tab.change("Back up", target="nas")
     assert len(cluster.nacre.json("backup", "ls", "nas", "vms/saved")) == 1
     tab.shows("ago, in nas", within="dl")
+    tab.click("Backups")
+    tab.shows("Targets")
     tab.click("nas")
+    tab.fill(image="vms/saved")
+    tab.press("Enter")
+    tab.shows("Backups in nas")
     tab.change("Restore")
     assert cluster.content("vms/saved-restored") == data
 
@@ -242,6 +252,9 @@ def test_work_survives_its_tab_and_unread_parts_are_unknown(cluster, tab):
             other.click("Create image")
             other.submit(image="vms/late", size="1M")
             other.shows("The work continues", within="dialog")
+            other.call("Network.enable")
+            other.call("Network.setBlockedURLs", urls=["*/api/job*"])
+            other.shows("The work continues", "does not answer", within="dialog")
         tab.shows("vms/late", "running", within=".notices")
     finally:
         cluster.nacre("osd", "unpause")

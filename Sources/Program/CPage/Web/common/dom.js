@@ -14,7 +14,7 @@ export function make(selector, ...parts) {
   const element = SVG_TAGS.includes(tag)
     ? document.createElementNS('http://www.w3.org/2000/svg', tag)
     : document.createElement(tag);
-  element.classList.add(...classes);
+  if (classes.length) element.setAttribute('class', classes.join(' '));
   const attributes = parts[0]?.constructor === Object ? parts.shift() : {};
   for (const [name, value] of Object.entries(attributes)) {
     if (HANDLERS.includes(name)) element[name] = value;
@@ -44,14 +44,19 @@ function updateChildren(element, model) {
   for (const node of present.slice(wanted.length)) node.remove();
 }
 
+const key = node => node.getAttribute?.('data-key');
+
 function updateNode(node, model) {
-  if (node.nodeName !== model.nodeName || node.dataset?.key !== model.dataset?.key) {
+  if (node.nodeName !== model.nodeName || key(node) !== key(model)) {
     node.replaceWith(model);
   } else if (node instanceof Text) {
     if (node.data !== model.data) node.data = model.data;
   } else {
     for (const name of node.getAttributeNames()) if (!model.hasAttribute(name)) node.removeAttribute(name);
-    for (const {name, value} of model.attributes) if (node.getAttribute(name) !== value) node.setAttribute(name, value);
+    for (const name of model.getAttributeNames()) {
+      const value = model.getAttribute(name);
+      if (node.getAttribute(name) !== value) node.setAttribute(name, value);
+    }
     for (const name of HANDLERS) node[name] = model[name];
     updateChildren(node, model);
   }

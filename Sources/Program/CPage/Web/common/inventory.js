@@ -9,6 +9,7 @@ import {bar, button, column, more, note, quiet, table, title, unknown} from './w
 
 const OPEN_HOSTS = 6;
 const OPEN_DISKS = 8;
+const AUDIT_LINE = /^from='[^']*' (?:user='[^']*' )?entity='([^']*)' cmd='(.*?)': (.*)$/;
 const LOG_TONES = {'[ERR]': 'bad', '[WRN]': 'warn'};
 
 /** The raw bytes for each stored byte. */
@@ -92,5 +93,12 @@ export function logLines(lines) {
   return make('div.card.log', [...lines].reverse().map(line =>
     make('div',
       make('time', {title: line.stamp}, date(line.stamp)),
-      make(`span.${LOG_TONES[line.priority] ?? ''}`, line.message))));
+      make(`span.${LOG_TONES[line.priority] ?? ''}`, logText(line)))));
+}
+
+/** A line of the audit log begins with the user. Its tooltip also has the address and the key. */
+function logText({channel, message, user}) {
+  const [, entity, command, outcome] = channel === 'audit' && AUDIT_LINE.exec(message) || [];
+  if (!command) return message;
+  return make('span', {title: message}, make('b', user ?? entity), ' ', make('code', command), ' ', quiet(outcome));
 }

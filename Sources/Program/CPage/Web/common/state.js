@@ -12,7 +12,6 @@
  */
 
 const READ_TIMEOUT_SECONDS = 15;
-const RETRY_SECONDS = 3;
 
 /** @type {Map<string, Poller>} By path: a drawing reads each path with one query. */
 const pollers = new Map();
@@ -44,6 +43,9 @@ export async function request(method, url, body = undefined, timeoutSeconds = 70
   }
 }
 
+/** Whether a request has failed although it was not refused. */
+export const isOutage = answer => !answer.value && (answer.status ?? 500) >= 500;
+
 /** Keeps one reading current, with one request at a time. */
 class Poller {
   /** @type {Reading} */
@@ -52,6 +54,7 @@ class Poller {
   seconds = 0;
   isUsed = true;
   #due = 0;
+  #failures = 0;
   #isBusy = false;
 
   expire() {
@@ -64,10 +67,10 @@ class Poller {
     this.#isBusy = true;
     this.#due = Infinity;
     const answer = await request('GET', this.url, undefined, READ_TIMEOUT_SECONDS);
-    const isOutage = !answer.value && (answer.status ?? 500) >= 500;
-    const isIncomplete = isOutage || Object.values(answer.value ?? {}).some(part => part?.unknown);
-    const pause = isIncomplete ? Math.min(this.seconds, RETRY_SECONDS) : this.seconds;
-    this.reading = isOutage ? {...answer, value: this.reading.value} : answer;
+    const lacksPart = Object.values(answer.value ?? {}).some(part => part?.unknown && !part.value);
+    this.#failures = isOutage(answer) || lacksPart ? this.#failures + 1 : 0;
+    const pause = this.#failures ? Math.min(this.seconds, 2 ** this.#failures) : this.seconds;
+    this.reading = isOutage(answer) ? {...answer, value: this.reading.value} : answer;
     // The reading may have expired during the request.
     this.#due = Math.min(this.#due, performance.now() + 1000 * pause);
     this.#isBusy = false;

@@ -4,9 +4,9 @@
 
 import {make, update} from '../common/dom.js';
 import {joined, sentence} from '../common/format.js';
-import {filled, read, redraw, refresh, request} from '../common/state.js';
+import {filled, isOutage, read, redraw, refresh, request} from '../common/state.js';
 import {button, known, lines, message, properties, quiet, tools} from '../common/widgets.js';
-import {rights} from './api.js';
+import {mayChange, rights} from './api.js';
 import {progress} from './jobs.js';
 
 /**
@@ -17,6 +17,7 @@ import {progress} from './jobs.js';
  */
 
 const OUTCOME_SECONDS = 8;
+const POLL_SECONDS = 0.5;
 
 const dialog = document.querySelector('dialog');
 /** @type {Change | null} */
@@ -32,11 +33,13 @@ let lastJob = null;
  * @param {Options} options
  */
 export function action(label, route, subject = {}, options = {}) {
-  return rights().changes.includes(route.replaceAll('/', '_')) && button(label, () => {
-    shown = new Change(label, route, subject, options);
-    dialog.showModal();
-    redraw();
-  });
+  return mayChange(route) && button(label, () => show(new Change(label, route, subject, options)));
+}
+
+function show(change) {
+  shown = change;
+  if (!dialog.open) dialog.showModal();
+  redraw();
 }
 
 export function closeDialog() {
@@ -101,7 +104,7 @@ class Change {
         event.preventDefault();
         this.#submit();
       };
-      return make('form', {'data-key': this.#job?.state, onsubmit},
+      return make('form', {'data-key': joined(this.path, ...subject, this.#job?.state), onsubmit},
         make('div', make('h1', {id: 'dialog-title'}, operation.summary), quiet(joined(...subject))),
         this.#job ? jobContent(this.#job) : this.#form(operation.description, schema));
     });
@@ -118,7 +121,7 @@ class Change {
     const isConfirmed = !isDestructive || preview?.confirm && this.values.confirm === preview.confirm;
     return [
       make('div', message(description)),
-      fields.map(([name, schema]) => this.#field(name, schema, required.includes(name))),
+      make('div.fields', fields.map(([name, schema]) => this.#field(name, schema, required.includes(name)))),
       loss.length > 0 && make(`div.check.${isDestructive ? 'bad' : 'warn'}`, lines(loss.map(message))),
       isDestructive
         && this.#field('confirm', {title: ['Type ', make('code', preview?.confirm ?? '…'), ' to confirm']}, true),
@@ -161,27 +164,35 @@ class Change {
     this.#isSending = true;
     this.#error = '';
     redraw();
-    let answer = await request('POST', this.path, filled(this.values));
-    while (answer.value?.state === 'running') {
-      this.#job = answer.value;
-      redraw();
-      // Once the dialog is closed, the notice at the top of the screen follows the job.
-      if (shown !== this) return;
-      answer = await request('GET', `api/job?id=${this.#job.id}&wait=1`);
-    }
+    const answer = await this.#follow(await request('POST', this.path, filled(this.values)));
     this.#isSending = false;
     this.#finish(answer);
     refresh();
     redraw();
   }
 
+  /** Waits for the end of a job, also while the server cannot be reached. */
+  async #follow(answer) {
+    while (answer.value?.state === 'running' || this.#job && isOutage(answer)) {
+      this.#job = answer.value ?? {...this.#job, output: answer.unknown};
+      redraw();
+      await new Promise(resolve => setTimeout(resolve, 1000 * POLL_SECONDS));
+      answer = await request('GET', `api/job?id=${this.#job.id}`);
+    }
+    return answer;
+  }
+
   /** @param {import('../common/state.js').Reading} answer */
   #finish({value: job, unknown, status}) {
+    const wasLong = this.#job !== null;
     this.#job = job?.result ? job : null;
     if (job?.state !== 'done') {
       this.#error = job?.error ?? (status ? unknown : `${unknown}. The change may have been made: see Jobs.`);
-      if (shown !== this) alert(`${this.label}: ${this.#error}`);
-    } else if (!job.result) {
+      // The user may have closed the dialog. Only a long job's failure gets a notice on the screen.
+      if (!wasLong) show(this);
+    } else if (job.result) {
+      show(this);
+    } else {
       announce(job);
       if (shown !== this) return;
       closeDialog();

@@ -4,7 +4,7 @@ import {make} from '../common/dom.js';
 import {date, duration, joined} from '../common/format.js';
 import {redraw, refresh, request} from '../common/state.js';
 import {button, known, message, note, quiet, tools} from '../common/widgets.js';
-import {readJobs, rights} from './api.js';
+import {mayChange, readJobs} from './api.js';
 import {headline} from './navigation.js';
 
 const TONES = {running: 'busy', done: 'good', failed: 'bad'};
@@ -32,7 +32,7 @@ function jobCard(job, control = null) {
   return make(`div.check.${TONES[job.state]}`, {'data-key': job.id},
     make('div.heading', make('code', job.command), tools(
       quiet(joined(job.user, date(job.started), state)),
-      isRunning ? rights().changes.includes(job.operation) && button('Stop', () => stop(job)) : control)),
+      isRunning ? mayChange(job.operation) && button('Stop', () => stop(job)) : control)),
     job.error && make('div.error', message(job.error)),
     isRunning ? progress(job) : make('pre.quiet', job.output.trim()));
 }

@@ -3,11 +3,17 @@
 import {make} from '../common/dom.js';
 import {withQuery} from '../common/state.js';
 import {quiet, tools} from '../common/widgets.js';
+import {mayChange} from './api.js';
 
 export const address = (screen, query = {}) => withQuery(`#/${screen}`, query).replaceAll('%2F', '/');
 
 /** @type {import('../common/inventory.js').Link} */
 export const link = (screen, name, text = String(name)) => make('a', {href: address(screen, {name})}, text);
+
+/** Only those who may restore from a target can open it. */
+export function targetLink(name, image = undefined, text = name) {
+  return mayChange('backup/restore') ? make('a', {href: address('target', {name, image})}, text) : text;
+}
 
 export function parseAddress(hash) {
   const [id, ...query] = hash.slice(2).split('?');

@@ -6,8 +6,10 @@ import {read, refresh} from '../common/state.js';
 import {actionColumn, button, column, known, note, orUnknown, section, table, textColumn} from '../common/widgets.js';
 import {readOverview} from '../dashboard/api.js';
 import {action} from '../dashboard/changes.js';
-import {address, headline, link} from '../dashboard/navigation.js';
+import {address, headline, targetLink} from '../dashboard/navigation.js';
 import {backupSchedules, targetOptions} from './schedules.js';
+
+const MOST_BACKUPS = 1000;
 
 export function backUpAction(image) {
   if (!readOverview().value?.details.sections.includes('backups')) return null;
@@ -17,10 +19,10 @@ export function backUpAction(image) {
 
 export function backupsScreen() {
   return [
-    headline('Open a target to restore from it', 'Backups'),
+    headline('Copies outside the cluster', 'Backups'),
     known(read('api/schedules'), schedules => [
       section('Targets', known(schedules.targets, targets => table('targets', [
-        column('Target', target => link('target', target.name)),
+        column('Target', target => targetLink(target.name)),
         textColumn('Location', target => target.location),
         textColumn('Properties', target =>
           joined(target.encrypted ? 'encrypted' : 'not encrypted', target.read_only && 'read-only')),
@@ -32,25 +34,27 @@ export function backupsScreen() {
 
 /** A listing reads the target itself, which may cost money. So it is not polled. */
 export function targetScreen({name: target, image}) {
+  const listing = read('api/backups', {target, image, limit: MOST_BACKUPS}, Infinity);
   const search = event => {
     event.preventDefault();
     location.hash = address('target', {name: target, image: new FormData(event.target).get('image')});
   };
   return [
-    headline(image ? ['Backups in ', link('target', target)] : 'Backup target', image ?? target,
+    headline(image ? ['Backups in ', targetLink(target)] : 'Backup target', image ?? target,
       make('form', {onsubmit: search},
         make('input', {type: 'search', name: 'image', placeholder: 'Find pool/image', 'aria-label': 'Image'})),
       button('Refresh', refresh)),
-    known(read('api/backups', {target, image}, Infinity), ({backups}) => known(backups, ({newest, total}) => [
+    known(listing, ({backups}) => known(backups, ({newest, total}) => [
       backupTable(target, newest),
-      total > newest.length && note(`These are the newest ${count(newest.length)} of ${count(total)} backups.`),
+      total > newest.length && note(`These are the newest ${count(newest.length)} of ${count(total)} backups. `,
+        action('Restore an older one', 'backup/restore', {target}, {values: {image}})),
     ])),
   ];
 }
 
 function backupTable(target, backups) {
   return table('backups', [
-    column('Image', ({image}) => make('a', {href: address('target', {name: target, image})}, image)),
+    column('Image', ({image}) => targetLink(target, image, image)),
     textColumn('Backup', backup => [backup.name, backup.error && make('div.error', backup.error)]),
     textColumn('Taken', backup => orUnknown(backup.time, date)),
     column('Size', backup => orUnknown(backup.size, size)),

@@ -10,7 +10,7 @@ import {
 } from '../common/widgets.js';
 import {ago, rights} from '../dashboard/api.js';
 import {action} from '../dashboard/changes.js';
-import {address, headline, link} from '../dashboard/navigation.js';
+import {address, headline, link, targetLink} from '../dashboard/navigation.js';
 import {backUpAction} from './backups.js';
 import {lag, mirrorState} from './services.js';
 
@@ -54,7 +54,8 @@ export const imagesScreen = () => [headline('All pools', 'Images', imageControls
 
 export function imageScreen({name}) {
   return known(read('api/image', {name}), view => {
-    const {image, pool, details, load} = view;
+    const {image, details, load} = view;
+    const [pool] = image.split('/');
     return [
       headline(['Image in ', link('pool', pool)], image,
         action('Grow', 'image/grow', {image}),
@@ -70,6 +71,7 @@ export function imageScreen({name}) {
         ]),
       imageProperties(view),
       section('Snapshots', known(details, ({snapshots}) => snapshotTable(image, snapshots)),
+        details.value?.snapshots.length > 1 && action('Remove all', 'snapshot/purge', {image}),
         action('Take snapshot', 'snapshot/create', {image})),
       section('Clones', known(view.clones, clones => table('clones', [
         column('Clone', relative),
@@ -89,7 +91,7 @@ function imageProperties({image, details: {value: details}, users, last_backups:
     'Used by': list(users, 'nobody', ({name, peers}) => [name, peers.length > 0 && quiet(` for ${peers.join(', ')}`)]),
     'Writer': details?.owner,
     'Last backup': list(backups, 'none', ({target, time}) =>
-      [orUnknown(time, ago), ', in ', make('a', {href: address('target', {name: target, image})}, target)]),
+      [orUnknown(time, ago), ', in ', targetLink(target, image)]),
     'Mirror': mirror ? known(mirror, row => [`${row.role} · `, mirrorState(row), ' · lag ', lag(row)]) : 'not mirrored',
     'Clone of': parent && [relative(parent), parent.snapshot && `@${parent.snapshot}`],
     'Created': orUnknown(details?.created, date),

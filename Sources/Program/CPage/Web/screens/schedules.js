@@ -6,7 +6,7 @@ import {read} from '../common/state.js';
 import {actionColumn, column, known, lines, message, quiet, section, table, textColumn} from '../common/widgets.js';
 import {readOverview} from '../dashboard/api.js';
 import {action} from '../dashboard/changes.js';
-import {headline, link} from '../dashboard/navigation.js';
+import {headline, link, targetLink} from '../dashboard/navigation.js';
 
 const place = ({pool, namespace}) => namespace ? `${pool}/${namespace}` : pool;
 const every = ({interval, start_time: start}) => start ? `${interval} from ${start}` : interval;
@@ -47,7 +47,7 @@ export function schedulesScreen() {
 export function backupSchedules(heading, {backups, targets}) {
   const counts = row =>
     joined(...['done', 'running', 'waiting', 'failed'].map(state => row[state] && `${row[state]} ${state}`));
-  const columns = [textColumn('Target', row => link('target', row.schedule.target)), textColumn('Images', counts)];
+  const columns = [textColumn('Target', row => targetLink(row.schedule.target)), textColumn('Images', counts)];
   return section(heading, known(backups, rows => retentionTable('backup', rows, columns)),
     action('Add schedule', 'schedule/backup/set', {}, targetOptions(targets)));
 }

@@ -101,7 +101,7 @@ function fileSystem({name, bytes, files, clients, pools, ranks}) {
       fact(orUnknown(bytes, size), 'stored'),
       fact(orUnknown(files, count), 'files'),
       fact(orUnknown(clients, count), 'clients'),
-      fact(tools(pools.map(pool => link('pool', pool))), 'pools')),
+      fact(pools.map((pool, index) => [index > 0 && ', ', link('pool', pool)]), 'pools')),
     table('ranks', [
       column('Rank', rank => rank.rank),
       textColumn('Server', rank => rank.server ?? make('span.bad', 'none')),
