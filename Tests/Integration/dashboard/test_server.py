@@ -57,6 +57,7 @@ def test_session_ends_with_its_password_and_its_key(dashboard):
     assert anna.session_status() == 401
 
 
+@pytest.mark.long
 def test_parallel_failed_logins_are_throttled(dashboard):
     dashboard.add_user("ben", mon="allow r")
     stranger = Client(dashboard, source="127.0.0.2")
