@@ -94,21 +94,26 @@ def test_life_of_an_image_whose_name_is_markup(cluster, tab):
     assert tab.evaluate("document.images.length") == 0
 
 
-def test_flatten_and_delete(cluster, tab):
-    cluster.create_image("vms/base", "1M")
-    cluster.rbd("snap", "create", "vms/base@gold")
-    cluster.rbd("clone", "vms/base@gold", "vms/child")
+def test_flatten_and_remove_in_a_namespace(cluster, tab):
+    cluster.rbd("namespace", "create", "vms/team")
+    cluster.create_image("vms/team/base", "1M")
+    cluster.rbd("snap", "create", "vms/team/base@gold")
+    cluster.rbd("clone", "vms/team/base@gold", "vms/child")
     tab.visit("image", name="vms/child")
-    tab.shows("vms/base@gold")
+    tab.shows("vms/team/base@gold")
     tab.change("Flatten")
     assert "parent" not in cluster.rbd.json("info", "vms/child")
-    tab.visit("image", name="vms/base")
-    tab.change("Delete", near="gold", confirm="gold")
-    assert cluster.rbd.json("snap", "ls", "vms/base") == []
-    image_id = cluster.rbd.json("info", "vms/base")["id"]
+    for name in "one", "two":
+        cluster.rbd("snap", "create", f"vms/team/base@{name}")
+    tab.visit("image", name="vms/team/base")
+    tab.change("Remove", near="gold", confirm="gold")
+    assert [each["name"] for each in cluster.rbd.json("snap", "ls", "vms/team/base")] == ["one", "two"]
+    tab.change("Remove all", confirm="base")
+    assert cluster.rbd.json("snap", "ls", "vms/team/base") == []
+    image_id = cluster.rbd.json("info", "vms/team/base")["id"]
     tab.change("Move to trash", confirm="base")
-    tab.change("Delete", near=image_id, confirm=image_id)
-    assert cluster.rbd.json("trash", "ls", "vms") == []
+    tab.change("Remove", near=image_id, confirm=image_id)
+    assert cluster.rbd.json("trash", "ls", "vms/team") == []
 
 
 def test_image_shows_its_user_and_a_refusal(cluster, tab):
@@ -130,7 +135,12 @@ def test_back_up_and_restore(cluster, tab):
     tab.change("Back up", target="nas")
     assert len(cluster.nacre.json("backup", "ls", "nas", "vms/saved")) == 1
     tab.shows("ago, in nas", within="dl")
+    tab.click("Backups")
+    tab.shows("Targets")
     tab.click("nas")
+    tab.fill(image="vms/saved")
+    tab.press("Enter")
+    tab.shows("Backups in nas")
     tab.change("Restore")
     assert cluster.content("vms/saved-restored") == data
 
@@ -142,10 +152,11 @@ def test_back_up_and_restore(cluster, tab):
 def test_editing_a_schedule_keeps_its_other_values(cluster, tab, heading, command, fields):
     listing = cluster.nacre.extended(*command.split(), "schedule", "ls", "--pool", "vms")
     tab.click("Schedules")
-    tab.change("Add schedule", near=heading, pool="vms", interval="52w", start="02:30", keep="7d,4w", **fields)
+    tab.click("Add schedule", near=heading)
+    tab.finish(pool="vms", interval="52w", start="02:30", keep="7d,4w", **fields, confirm="vms")
     (added,) = listing.json()
     assert added["keep"] == "7d,4w"
-    tab.change("Edit", keep="3d")
+    tab.change("Edit", keep="3d", confirm="vms")
     assert listing.json() == [added | {"keep": "3d"}]
     tab.change("Remove")
     assert listing.json() == []
@@ -154,7 +165,7 @@ def test_editing_a_schedule_keeps_its_other_values(cluster, tab, heading, comman
 def test_schedule_of_the_trash(cluster, tab):
     listing = cluster.rbd.extended("trash", "purge", "schedule", "ls", "--pool", "vms")
     tab.click("Schedules")
-    tab.change("Add schedule", near="trash", pool="vms", interval="52w", start="03:00")
+    tab.change("Add schedule", near="trash", pool="vms", interval="52w", start="03:00", confirm="vms")
     assert listing.json()
     tab.change("Remove")
     assert not listing.json()
@@ -219,7 +230,7 @@ def test_s3_users_and_keys(cluster, tab):
     assert second["secret_key"] not in tab.text()
     gateway.client(key=second).delete_bucket(Bucket="photos")
     gateway.stop()
-    tab.change("Delete", confirm="shop")
+    tab.change("Remove", confirm="shop")
     assert cluster.nacre.json("s3", "user", "ls") == []
 
 
@@ -241,6 +252,9 @@ def test_work_survives_its_tab_and_unread_parts_are_unknown(cluster, tab):
             other.click("Create image")
             other.submit(image="vms/late", size="1M")
             other.shows("The work continues", within="dialog")
+            other.call("Network.enable")
+            other.call("Network.setBlockedURLs", urls=["*/api/job*"])
+            other.shows("The work continues", "does not answer", within="dialog")
         tab.shows("vms/late", "running", within=".notices")
     finally:
         cluster.nacre("osd", "unpause")

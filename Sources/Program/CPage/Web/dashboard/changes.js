@@ -4,9 +4,9 @@
 
 import {make, update} from '../common/dom.js';
 import {joined, sentence} from '../common/format.js';
-import {filled, read, redraw, refresh, request} from '../common/state.js';
+import {filled, isOutage, read, redraw, refresh, request} from '../common/state.js';
 import {button, known, lines, message, properties, quiet, tools} from '../common/widgets.js';
-import {rights} from './api.js';
+import {mayChange, rights} from './api.js';
 import {progress} from './jobs.js';
 
 /**
@@ -17,6 +17,7 @@ import {progress} from './jobs.js';
  */
 
 const OUTCOME_SECONDS = 8;
+const POLL_SECONDS = 0.5;
 
 const dialog = document.querySelector('dialog');
 /** @type {Change | null} */
@@ -32,11 +33,13 @@ let lastJob = null;
  * @param {Options} options
  */
 export function action(label, route, subject = {}, options = {}) {
-  return rights().changes.includes(route.replaceAll('/', '_')) && button(label, () => {
-    shown = new Change(label, route, subject, options);
-    dialog.showModal();
-    redraw();
-  });
+  return mayChange(route) && button(label, () => show(new Change(label, route, subject, options)));
+}
+
+function show(change) {
+  shown = change;
+  if (!dialog.open) dialog.showModal();
+  redraw();
 }
 
 export function closeDialog() {
@@ -94,29 +97,32 @@ class Change {
   draw() {
     return known(read('api/openapi.json', {}, Infinity), description => {
       const operation = description.paths[`/${this.path}`].post;
+      const {schema} = operation.requestBody.content['application/json'];
+      const subject = Object.entries(filled(this.subject))
+        .map(([name, value]) => `${schema.properties[name].title} ${value}`);
       const onsubmit = event => {
         event.preventDefault();
         this.#submit();
       };
-      return make('form', {'data-key': this.#job?.state, onsubmit},
-        make('div', make('h1', {id: 'dialog-title'}, operation.summary), quiet(joined(...Object.values(this.subject)))),
-        !this.#job ? this.#form(operation) : this.#job.result ? keys(this.#job.result) : running(this.#job));
+      return make('form', {'data-key': joined(this.path, ...subject, this.#job?.state), onsubmit},
+        make('div', make('h1', {id: 'dialog-title'}, operation.summary), quiet(joined(...subject))),
+        this.#job ? jobContent(this.#job) : this.#form(operation.description, schema));
     });
   }
 
-  #form(operation) {
-    const {properties: schemas, required = []} = operation.requestBody.content['application/json'].schema;
+  #form(description, {properties: schemas, required = []}) {
     const {confirm: isDestructive, ...parameters} = schemas;
     const fields = Object.entries(parameters).filter(([name]) => !(name in this.subject));
     // `rbd/` is the beginning of a name, and no mistake yet.
     const given = Object.entries(this.values)
       .filter(([name, value]) => name in parameters && !`${value}`.endsWith('/'));
     const {value: preview, unknown} = read(`${this.path}/preview`, Object.fromEntries(given), 10);
-    const isConfirmed = !isDestructive || preview && this.values.confirm === preview.confirm;
+    const loss = preview?.loss ?? [];
+    const isConfirmed = !isDestructive || preview?.confirm && this.values.confirm === preview.confirm;
     return [
-      make('div', message(operation.description ?? '')),
-      fields.map(([name, schema]) => this.#field(name, schema, required.includes(name))),
-      preview?.loss.length > 0 && make(`div.check.${isDestructive ? 'bad' : 'warn'}`, lines(preview.loss.map(message))),
+      make('div', message(description)),
+      make('div.fields', fields.map(([name, schema]) => this.#field(name, schema, required.includes(name)))),
+      loss.length > 0 && make(`div.check.${isDestructive ? 'bad' : 'warn'}`, lines(loss.map(message))),
       isDestructive
         && this.#field('confirm', {title: ['Type ', make('code', preview?.confirm ?? '…'), ' to confirm']}, true),
       make('div', quiet('The same on the command line'),
@@ -124,7 +130,7 @@ class Change {
       make('div.error', {role: 'alert'}, message(sentence(this.#error))),
       tools(
         button('Cancel', dismiss),
-        make(isDestructive ? 'button.primary.danger' : 'button.primary',
+        make(isDestructive && loss.length ? 'button.primary.danger' : 'button.primary',
           {disabled: !isConfirmed, 'aria-busy': String(this.#isSending)}, this.label === 'Edit' ? 'Save' : this.label)),
     ];
   }
@@ -158,27 +164,35 @@ class Change {
     this.#isSending = true;
     this.#error = '';
     redraw();
-    let answer = await request('POST', this.path, filled(this.values));
-    while (answer.value?.state === 'running') {
-      this.#job = answer.value;
-      redraw();
-      // Once the dialog is closed, the notice at the top of the screen follows the job.
-      if (shown !== this) return;
-      answer = await request('GET', `api/job?id=${this.#job.id}&wait=1`);
-    }
+    const answer = await this.#follow(await request('POST', this.path, filled(this.values)));
     this.#isSending = false;
     this.#finish(answer);
     refresh();
     redraw();
   }
 
+  /** Waits for the end of a job, also while the server cannot be reached. */
+  async #follow(answer) {
+    while (answer.value?.state === 'running' || this.#job && isOutage(answer)) {
+      this.#job = answer.value ?? {...this.#job, output: answer.unknown};
+      redraw();
+      await new Promise(resolve => setTimeout(resolve, 1000 * POLL_SECONDS));
+      answer = await request('GET', `api/job?id=${this.#job.id}`);
+    }
+    return answer;
+  }
+
   /** @param {import('../common/state.js').Reading} answer */
   #finish({value: job, unknown, status}) {
+    const wasLong = this.#job !== null;
     this.#job = job?.result ? job : null;
     if (job?.state !== 'done') {
       this.#error = job?.error ?? (status ? unknown : `${unknown}. The change may have been made: see Jobs.`);
-      if (shown !== this) alert(`${this.label}: ${this.#error}`);
-    } else if (!job.result) {
+      // The user may have closed the dialog. Only a long job's failure gets a notice on the screen.
+      if (!wasLong) show(this);
+    } else if (job.result) {
+      show(this);
+    } else {
       announce(job);
       if (shown !== this) return;
       closeDialog();
@@ -188,6 +202,7 @@ class Change {
 }
 
 const command = text => make('code.command', text);
+const jobContent = job => job.result ? keys(job.result) : running(job);
 
 function running(job) {
   return [
