@@ -146,6 +146,8 @@ def test_images_in_a_namespace(cluster, anna):
     change(anna, "snapshot/clone", **at, destination="vms/clone")
     assert change(anna, "image/flatten", image="vms/clone")["output"] == ""
     assert "parent" not in cluster.rbd.json("info", "vms/clone")
+    change(anna, "image/remove", image="vms/clone", confirm="clone")
+    assert "clone" not in cluster.rbd.json("ls", "vms")
     change(anna, "snapshot/remove", **at, confirm="--help")
     cluster.rbd("snap", "create", "vms/team/help@last")
     assert "lost: last." in anna.get("/api/snapshot/purge/preview", image=at["image"])["loss"][0]

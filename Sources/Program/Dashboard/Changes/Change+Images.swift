@@ -22,6 +22,10 @@ extension Change {
             command: "rbd trash mv {image}", [.image], needs: .write(.image), confirming: .image,
             loss: { try await Loss.ofTrashing($0.arguments.spec, for: $0.viewer()) }),
         Change(
+            "image/remove", "Remove an image", "It does not go to the trash. It may also be incomplete.",
+            command: "rbd rm {image}", [.image], needs: .write(.image), confirming: .image,
+            loss: { ["All data of \(try $0.arguments.spec) is lost, with its scheduled snapshots."] }),
+        Change(
             "trash/restore", "Restore an image from the trash", "It returns with its snapshots.",
             command: "rbd trash restore {pool}/{id} --image={name}",
             [.place, .trashID, Parameter("name", "New name", .text(.name), help: "Default: its old name.").optional],
