@@ -44,7 +44,7 @@ struct LargeCluster {
                 let report = OSDStatistics(
                     id: id, incarnation: 1, epoch: epoch, capacity: 1 << 42, used: 1 << 40, groups: groups)
                 loop.execute { session.value.send(.statistics(report)) }
-                try await Task.sleep(for: .seconds(15) / count)
+                try await Task.sleep(for: .seconds(8) / count)
             }
             if round == 0 { ready() }
         }

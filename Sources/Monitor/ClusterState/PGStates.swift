@@ -49,16 +49,44 @@ package struct PGStates {
     /// All PGs in order.
     package var all: [PGState] { map.poolsInOrder.flatMap { states(of: $0) } }
 
-    /// Uses the primary's report if it is about the current acting set. Otherwise, the state follows from the map.
+    /// The statistics of those PGs of a pool that have any. This is much cheaper than their states.
+    package func statistics(of pool: Pool) -> [PGStatistics] {
+        zip(pool.groups, pgs.pgs[pool.id] ?? []).compactMap(report)
+    }
+
+    /// How many PGs need each set of OSDs: those that its OSDs serve or should hold. While one of its OSDs is down, also
+    /// those that may lack data of this OSD.
+    package func counts(needing sets: [[OSDID]]) -> [Int] {
+        var locations: [OSDID: Int] = [:]
+        for (index, osds) in sets.enumerated() { for osd in osds { locations[osd] = index } }
+        let broken = Set(locations.filter { !map.isUp($0.key) && map.osds[$0.key]?.upFrom != Epoch.none }.values)
+        var counts = sets.map { _ in 0 }
+        for pool in map.poolsInOrder {
+            for (id, pg) in zip(pool.groups, pgs.pgs[pool.id] ?? []) {
+                var needed = Set((pg.placement.acting + pg.placement.up).compactMap { locations[$0] })
+                if !broken.isEmpty, report(of: id, pg)?.state.isActiveClean != true { needed.formUnion(broken) }
+                for index in needed { counts[index] += 1 }
+            }
+        }
+        return counts
+    }
+
+    /// The primary's report, if it is about the current acting set.
+    private func report(of id: PGID, _ pg: PGTable.PG) -> PGStatistics? {
+        guard let primary = pg.placement.primary, let index = watch.reports.index(forKey: primary),
+            watch.reports.values[index].statistics.epoch >= pg.since
+        else { return nil }
+        return watch.reports.values[index].pgs[id]
+    }
+
+    /// Uses the primary's report if there is one. Otherwise, the state follows from the map.
     private func state(of id: PGID, in pool: Pool) -> PGState {
         guard let pg = pgs[id] else { preconditionFailure("group \(id) is not in the table") }
         var state = PGState(
             id: id, pg: pg, name: "unknown", isServing: false, isDegraded: false, waitingFor: [], reason: nil)
         let members = pg.placement.members
         let missing = pg.wanted.filter { !members.contains($0) }
-        if let primary = pg.placement.primary, let report = watch.reports[primary],
-            report.statistics.epoch >= pg.since, let reported = report.pgs[id]
-        {
+        if let reported = report(of: id, pg) {
             state.reported = reported.state
             state.statistics = reported
             state.name = reported.state.text

@@ -90,11 +90,13 @@ package struct ClusterView {
         self.nowMilliseconds = nowMilliseconds
     }
 
+    package var pgStates: PGStates { PGStates(map, pgs, watch) }
+
     /// The PGs of a pool in order.
-    package func states(of pool: Pool) -> [PGState] { PGStates(map, pgs, watch).states(of: pool) }
+    package func states(of pool: Pool) -> [PGState] { pgStates.states(of: pool) }
 
     /// All PGs in order.
-    package var allStates: [PGState] { PGStates(map, pgs, watch).all }
+    package var allStates: [PGState] { pgStates.all }
 }
 
 /// A view that another thread may read. It has only values, and no way to call the monitor's process.

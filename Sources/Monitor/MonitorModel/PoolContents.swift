@@ -24,8 +24,9 @@ extension PoolQuota {
 
 extension ClusterView {
     package func contents(of pool: Pool) -> PoolContents {
-        states(of: pool).reduce(into: PoolContents()) { sum, state in
-            guard let counts = state.statistics?.counts else { return sum.isWhole = false }
+        let reports = pgStates.statistics(of: pool)
+        return reports.reduce(into: PoolContents(isWhole: reports.count == pool.groupCount)) { sum, report in
+            let counts = report.counts
             sum.objects &+= counts.objects
             sum.bytes &+= counts.bytes
             sum.replicatedBytes &+= counts.replicatedBytes

@@ -4,7 +4,8 @@ import Wire
 
 /// The load and the used space of the last hour, day and month, each with its own resolution.
 ///
-/// The leader takes the samples, and stores them once an hour. So a new leader lacks at most the last hour.
+/// The leader takes the samples, and stores them once an hour, because that takes an epoch. While the dashboard is
+/// enabled, it does so every five minutes. A new leader lacks the later ones.
 package struct UsageHistory {
     /// The average load of a period, and the used space at its end.
     package struct Sample: Codable, Hashable, Sendable {
@@ -77,7 +78,7 @@ package struct UsageHistory {
         (recent, hourly, daily) = (samples("usage/hour/"), samples("usage-month/"), samples("usage/day/"))
     }
 
-    /// Must be called every few seconds. Returns true when an hour is complete, and should be stored.
+    /// Must be called every few seconds. Returns true when the samples should be stored.
     package mutating func recordSample(_ view: ClusterView) -> Bool {
         // A new leader has no reports yet.
         guard view.watch.awaited.isEmpty, !view.watch.reports.isEmpty else { return false }
@@ -91,7 +92,7 @@ package struct UsageHistory {
         if daily.last.map({ $0.time / Self.day }) != now / Self.day {
             daily.append(recent.last, keeping: (Self.storedDays - 1) * Self.day + now % Self.day)
         }
-        guard before / Self.hour != now / Self.hour else { return false }
+        guard before / Self.hour != now / Self.hour else { return view.records.dashboard.isEnabled }
         hourly.append(Sample(averaging: recent, period: Self.hour), keeping: Self.storedDays * Self.day)
         return true
     }

@@ -1,6 +1,7 @@
 import BackupCommands
 import Backups
 import CommandSupport
+import Glibc
 import Reports
 import Viewers
 import Wire
@@ -15,7 +16,15 @@ package struct BackupsView: Report, Sendable {
 
     let backups: Reading<List>
 
-    package init(target: String, image: Name?, limit: Int, for viewer: Viewer) async throws {
+    package init(target: String, image: Name?, offset: Int, limit: Int, for viewer: Viewer) async throws {
+        // The monitors' refusal would suggest a right that also reveals all keys.
+        guard
+            viewer.capabilities.allowsCommand(
+                BackupTargetRecord.fetchCommand, ["name": target], needing: [.read, .execute])
+        else {
+            throw CommandError(
+                errno: EACCES, "a target has the backups of all pools: ask an administrator to list them")
+        }
         let record = try await viewer.monitors.backupTarget(named: target), visibility = try await viewer.visibility()
         let catalog = await viewer.read("backup target '\(target)'", timeout: .seconds(10)) {
             var settings = try TargetSettings(record)
@@ -26,9 +35,9 @@ package struct BackupsView: Report, Sendable {
             let found = catalog.matching(image: image)
             let damaged = found.damaged.filter { visibility.includes(image: catalog.image(of: $0)) }
             let intact = found.backups.filter { visibility.includes(image: $0.head.image.name) }
-            let newest = intact.sorted { $0.head.time < $1.head.time }.suffix(limit).reversed()
+            let newest = intact.sorted { $0.head.time < $1.head.time }.suffix(offset + limit).reversed()
             let rows = damaged.map { BackupRow($0, in: catalog) } + newest.map(BackupRow.init)
-            return List(total: damaged.count + intact.count, newest: Array(rows.prefix(limit)))
+            return List(total: damaged.count + intact.count, newest: Array(rows.dropFirst(offset).prefix(limit)))
         }
     }
 }

@@ -6,7 +6,6 @@ import Protocol
 import RADOS
 import RBD
 import Reports
-import Tasks
 import Viewers
 import Wire
 
@@ -18,9 +17,11 @@ package struct ImageView: Report, Sendable {
         let size: UInt64
         let created: UInt32?
         let features: [String]
-        let parent: Relative?
+        let parent: ImageFamily.Relative?
         /// The client that may write to the image.
         let owner: String?
+        /// Why the image cannot be opened.
+        let problem: String?
         let snapshots: [Snapshot]
     }
 
@@ -29,13 +30,6 @@ package struct ImageView: Report, Sendable {
         let size: UInt64
         let created: UInt32
         let isProtected: Bool
-    }
-
-    /// A parent or a clone, and the snapshot that was cloned.
-    struct Relative: Codable {
-        /// Absent if the user does not see its pool.
-        var image: Name?
-        var snapshot: Name?
     }
 
     /// A process that has the image open, and the clients that it serves.
@@ -48,9 +42,11 @@ package struct ImageView: Report, Sendable {
     /// With the namespace, if there is one.
     let pool: Name
     let load: Overview.Image?
+    /// True while the image is being created, restored or removed, also if that was interrupted. All parts are unknown.
+    let isIncomplete: Bool
     let details: Reading<Details>
     let users: Reading<[User]>
-    let clones: Reading<[Relative]>
+    let clones: Reading<[ImageFamily.Relative]>
     let lastBackups: Reading<[LastBackup]>
     /// Absent if the image is not mirrored.
     let mirror: Reading<MirrorView.Image>?
@@ -62,7 +58,9 @@ package struct ImageView: Report, Sendable {
         async let clones = parts.clones()
         async let lastBackups = parts.lastBackups()
         async let mirror = parts.mirror()
-        details = try await parts.details().requireAccessible()
+        let details = await parts.details()
+        isIncomplete = details.failure?.errno == Errno.noEntry ? try await parts.isNameTaken().get() : false
+        self.details = isIncomplete ? details : try details.requireAccessible()
         (image, pool) = (Name(spec.description), Name(spec.place.description))
         load = await loads.value?.first { $0.image == Name(spec.description) }
         (self.users, self.clones, self.lastBackups, self.mirror) = await (users, clones, lastBackups, mirror)
@@ -87,12 +85,16 @@ private struct ImageParts {
             return ImageView.Details(
                 id: info.id, size: header.size.rawValue, created: header.created?.seconds,
                 features: ImageFeature.all(in: ImageFeature.reported(for: header.features)).map(\.name),
-                parent: try await parent(of: info), owner: header.owner?.name,
+                parent: try await family(of: info).parent(), owner: header.owner?.name, problem: header.problem,
                 snapshots: header.visibleSnapshots.map {
                     .init(
                         name: $0.name, size: $0.size.rawValue, created: $0.created.seconds, isProtected: $0.isProtected)
                 })
         }
+    }
+
+    func isNameTaken() async -> Reading<Bool> {
+        await viewer.read("image '\(spec)'") { try await images.storedClaim(spec.image) != nil }
     }
 
     func users() async -> Reading<[ImageView.User]> {
@@ -102,18 +104,7 @@ private struct ImageParts {
         }
     }
 
-    func clones() async -> Reading<[ImageView.Relative]> {
-        await read { info in
-            try await images.children(of: info).concurrentMap(width: ClientLimits.administrativeRequests) { child in
-                let snapshot = info.header.snapshots.first { $0.id == child.snap }
-                var clone = ImageView.Relative(snapshot: snapshot?.formerName ?? snapshot?.name)
-                if try await isVisible(child.pool, child.namespace) {
-                    clone.image = Name(try await images.location(of: child).description)
-                }
-                return clone
-            }
-        }
-    }
+    func clones() async -> Reading<[ImageFamily.Relative]> { await read { try await family(of: $0).clones() } }
 
     func lastBackups() async -> Reading<[LastBackup]> { await read { try await LastBackup.all(of: $0, in: images) } }
 
@@ -125,16 +116,5 @@ private struct ImageParts {
         return found.failure.map { Reading(found.value?.first, failure: $0) } ?? found.value?.first.map { Reading($0) }
     }
 
-    private func parent(of info: ImageInfo) async throws -> ImageView.Relative? {
-        guard let parent = info.header.parent else { return nil }
-        guard try await isVisible(parent.pool, parent.namespace) else { return ImageView.Relative() }
-        var location = try await images.location(of: parent)
-        let snapshot = location.snapshot.take()
-        return ImageView.Relative(image: Name(location.description), snapshot: snapshot)
-    }
-
-    private func isVisible(_ pool: PoolID, _ namespace: Name) async throws -> Bool {
-        guard let name = try await viewer.cluster.map().pools[pool]?.name else { return false }
-        return try await viewer.visibility().includes(PoolSpec(pool: name, namespace: namespace))
-    }
+    private func family(of info: ImageInfo) -> ImageFamily { ImageFamily(info: info, images: images, viewer: viewer) }
 }

@@ -25,6 +25,8 @@ package struct ImagesView: Report, Sendable {
         let isClone: Bool
         /// The client that may write to the image.
         let owner: String?
+        /// Why the image cannot be opened.
+        let problem: String?
         let lastBackup: UInt64?
     }
 
@@ -62,7 +64,7 @@ extension ImagesView.Details {
         let info = try await images.info(spec.image), snapshots = info.header.visibleSnapshots
         self.init(
             size: info.header.size.rawValue, snapshots: snapshots.count, lastSnapshot: snapshots.last?.created.seconds,
-            isClone: info.header.parent != nil, owner: info.header.owner?.name,
+            isClone: info.header.parent != nil, owner: info.header.owner?.name, problem: info.header.problem,
             lastBackup: try await LastBackup.all(of: info, in: images).compactMap(\.time).max())
     }
 }

@@ -14,6 +14,9 @@ package enum Loss {
                 "\(spec) (\(contents(of: info))) cannot be used while it is in the trash.",
                 schedule.map { "The trash is purged every \($0.intervalText). After that, it cannot be restored." }
                     ?? "It can be restored until it is removed from there.",
+                try await dependents(of: info, images, viewer).map {
+                    "It stays in the trash, and keeps its space, while it has \($0)."
+                },
                 try await backup(of: info, images), try await users(of: info, images),
             ]
         }
@@ -27,6 +30,11 @@ package enum Loss {
                 return ["The data of \(name) is gone already."]
             }
             let info = ImageInfo(name: name, id: id, header: header)
+            if let dependents = try await dependents(of: info, images, viewer) {
+                return [
+                    "\(place)/\(name) cannot be removed while it has \(dependents). Restore it, and remove these first."
+                ]
+            }
             return [
                 "All data of \(place)/\(name) (\(contents(of: info))) is lost.", try await backup(of: info, images),
             ]
@@ -51,7 +59,8 @@ package enum Loss {
     package static func ofRemoving(snapshot spec: ImageSpec, for viewer: Viewer) async throws -> [String] {
         try await describe("snapshot '\(spec)'", in: spec.place, viewer) { images in
             let info = try await images.info(spec.image), snapshot = try images.find(spec.snapshot ?? "", info)
-            let hasClones = try await !images.children(of: info, at: snapshot.id).isEmpty
+            let hasClones = try await !ImageFamily(info: info, images: images, viewer: viewer).clones(of: snapshot.id)
+                .isEmpty
             return [
                 "The state that \(spec.place)/\(spec.image) had on \(time(snapshot.created.seconds)) is lost.",
                 hasClones ? "The image and its clones keep their data." : "The image keeps its present data.",
@@ -66,6 +75,13 @@ package enum Loss {
         let images = try await viewer.images(in: place)
         let reading = try await viewer.read(subject) { try await body(images) }.requireAccessible()
         do { return try reading.get().compactMap(\.self) } catch { return ["What would be lost is unknown: \(error)."] }
+    }
+
+    /// What prevents the removal of an image.
+    private static func dependents(of info: ImageInfo, _ images: Images, _ viewer: Viewer) async throws -> String? {
+        let clones = try await ImageFamily(info: info, images: images, viewer: viewer).clones()
+        let kinds = (info.header.visibleSnapshots.isEmpty ? [] : ["snapshots"]) + (clones.isEmpty ? [] : ["clones"])
+        return kinds.isEmpty ? nil : kinds.joined(separator: " and ")
     }
 
     private static func contents(of info: ImageInfo) -> String {

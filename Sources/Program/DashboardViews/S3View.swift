@@ -37,5 +37,5 @@ package struct S3View: Report, Sendable {
 }
 
 extension Visibility {
-    var includesS3: Bool { rights(in: S3Store.indexPool).poolWide.contains(.read) }
+    var includesS3: Bool { includes(pool: S3Store.indexPool) }
 }

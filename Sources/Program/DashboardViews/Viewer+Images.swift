@@ -44,6 +44,14 @@ extension Viewer {
 }
 
 extension ImageHeader {
+    /// The unfinished work that keeps clients from opening the image.
+    var problem: String? {
+        if isImporting { return "Ceph's rbd is importing it, so only Ceph's clients can open it." }
+        guard let rollingBack else { return nil }
+        let name = snapshots.first { $0.id == rollingBack }?.name ?? ""
+        return "It is being rolled back to '\(name)', and cannot be opened. If that was interrupted, repeat it."
+    }
+
     /// The snapshots that users have made, oldest first.
     var visibleSnapshots: [ImageSnapshot] { snapshots.filter { !$0.isHidden && !$0.isTemporary && !$0.isOfGroup } }
 }

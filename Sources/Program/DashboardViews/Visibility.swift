@@ -24,7 +24,7 @@ package struct Visibility: Sendable {
             !capabilities.rights(in: "").poolWide.contains(.read) && !capabilities.allowsMonitor([.read, .execute])
     }
 
-    func rights(in pool: Name) -> PoolRights { capabilities.rights(in: pool, for: applications[pool] ?? "") }
+    private func rights(in pool: Name) -> PoolRights { capabilities.rights(in: pool, for: applications[pool] ?? "") }
 
     /// Whether the user sees the images of a pool or namespace.
     package func includes(_ place: PoolSpec) -> Bool { mayRead(ImageNaming.directory, in: place) }

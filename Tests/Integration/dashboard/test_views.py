@@ -72,6 +72,28 @@ def test_image_shows_its_user_and_only_visible_relatives(dashboard, cluster, rea
     assert known(owner, "/api/image", name="rbd/gold")["clones"]["value"] == [{"snapshot": "v1"}]
     tenant = dashboard.add_user("tenant", mon="profile rbd", osd="profile rbd pool=clones")
     assert known(tenant, "/api/image", name="clones/vm")["details"]["value"]["parent"] == {}
+    cluster.rbd("trash", "mv", "clones/vm")
+    assert known(reader, "/api/image", name="rbd/gold")["clones"]["value"][0]["is_trashed"]
+
+    def loss():
+        return " ".join(owner.get("/api/image/trash/preview", image="rbd/gold")["loss"])
+
+    wait_until("the preview names what keeps the image", lambda: "while it has snapshots and clones" in loss())
+
+
+def test_unfinished_work_on_an_image_is_shown(cluster, reader):
+    cluster.create_pool("work")
+    cluster.create_image("work/vm")
+    cluster.rbd("snap", "create", "work/vm@old")
+    header = "rbd_header." + cluster.rbd.json("info", "work/vm")["id"]
+    rados, value = cluster.nacre.extended("rados", "-p", "work"), cluster.path / "value"
+    value.write_bytes(cluster.rbd.json("snap", "ls", "work/vm")[0]["id"].to_bytes(8, "little"))
+    rados("setomapval", header, "nacre_rolling_back", "--input-file", value)
+    assert "rolled back to 'old'" in known(reader, "/api/image", name="work/vm")["details"]["value"]["problem"]
+    rados("rm", header)
+    wait_until("the image is incomplete", lambda: reader.get("/api/image", name="work/vm")["is_incomplete"])
+    cluster.rbd("rm", "work/vm")
+    wait_until("the image is gone", lambda: reader.request("GET", "/api/image?name=work/vm").status == 404)
 
 
 def test_last_backup_follows_the_target(dashboard, cluster, reader):
@@ -88,6 +110,8 @@ def test_last_backup_follows_the_target(dashboard, cluster, reader):
     first, second = (row["name"] for row in backup.json("ls", "nas"))
     listed = known(dashboard.admin, "/api/backups", target="nas")["backups"]["value"]
     assert [row["name"] for row in listed["newest"]] == [second, first]
+    older = known(dashboard.admin, "/api/backups", target="nas", offset=1, limit=1)["backups"]["value"]
+    assert older == {"total": 2, "newest": listed["newest"][1:]}
     for name in second, first:
         assert last() == [name]
         backup("rm", "nas", "rbd/db", "--at", name)

@@ -83,25 +83,9 @@ extension ClusterView {
             bytesUsed: reported.reduce(0) { $0 &+ $1.used })
     }
 
-    /// How many PGs need each host: those that its OSDs serve or should hold. While one of its OSDs is down, also
-    /// those that may lack data of this OSD.
-    func pgsNeeding(_ hosts: [HostTable.Host]) -> [Int] {
-        var locations: [OSDID: Int] = [:]
-        for (index, host) in hosts.enumerated() { for osd in host.osds { locations[osd] = index } }
-        let broken = Set(locations.filter { !map.isUp($0.key) && map.osds[$0.key]?.upFrom != Epoch.none }.values)
-        var counts = hosts.map { _ in 0 }
-        for state in allStates {
-            let placement = state.pg.placement
-            var needed = Set((placement.acting + placement.up).compactMap { locations[$0] })
-            if state.reported?.isActiveClean != true { needed.formUnion(broken) }
-            for index in needed { counts[index] += 1 }
-        }
-        return counts
-    }
-
     /// All hosts, with what is on them.
     var hostReports: [HostReport] {
         let hosts = HostTable(self).hosts
-        return zip(hosts, pgsNeeding(hosts)).map(report)
+        return zip(hosts, pgStates.counts(needing: hosts.map(\.osds))).map(report)
     }
 }

@@ -27,8 +27,10 @@ package struct DataCounts {
     }
 
     /// Sums the statistics of these PGs. The rates stay 0.
-    package init(_ states: [PGState]) {
-        for reported in states.compactMap(\.statistics) {
+    package init(_ states: [PGState]) { self.init(reports: states.compactMap(\.statistics)) }
+
+    fileprivate init(reports: [PGStatistics]) {
+        for reported in reports {
             counts.objects &+= reported.counts.objects
             counts.bytes &+= reported.counts.bytes
             counts.replicatedBytes &+= reported.counts.replicatedBytes
@@ -44,7 +46,7 @@ package struct DataCounts {
 extension ClusterView {
     /// The totals of the PG statistics. Only reports from each PG's current primary count.
     package var dataCounts: DataCounts {
-        var sum = DataCounts(allStates)
+        var sum = DataCounts(reports: map.poolsInOrder.flatMap(pgStates.statistics))
         for report in watch.reports.values {
             let rate = report.progress.rate
             sum.objectsPerSecond += rate.items

@@ -41,7 +41,7 @@ extension Route {
             let arguments = $0.arguments, order = ImageOrder.allCases.first { "\($0)" == arguments["sort"] }
             return try await ImagesView(
                 pool: arguments.optionalName("pool"), filter: arguments["filter"] ?? "", order: order ?? .name,
-                offset: arguments.integer("offset") ?? 0, limit: arguments.limit, for: $0.viewer())
+                offset: arguments.offset, limit: arguments.limit, for: $0.viewer())
         },
         .get("/api/image", "Show an image", [.image.named("name")]) {
             try await ImageView(ImageSpec(parsing: $0.arguments.required("name")), for: $0.viewer())
@@ -49,9 +49,10 @@ extension Route {
         .get("/api/schedules", "Show schedules and backup targets", [.pool.optional]) {
             try await SchedulesView(pool: $0.arguments.optionalName("pool"), for: $0.viewer())
         },
-        .get("/api/backups", "List the backups at a target", [.target, .image.optional, .limit(upTo: 1000)]) {
+        .get("/api/backups", "List the backups at a target", [.target, .image.optional, .offset, .limit(upTo: 1000)]) {
             try await BackupsView(
                 target: $0.arguments.required("target"), image: $0.arguments.optionalName("image"),
+                offset: $0.arguments.offset,
                 limit: $0.arguments.limit,
                 for: $0.viewer())
         },
@@ -79,6 +80,7 @@ extension Parameter {
 
 extension Arguments {
     fileprivate static let defaultLimit = 100
+    fileprivate var offset: Int { integer("offset") ?? 0 }
     fileprivate var limit: Int { integer("limit") ?? Self.defaultLimit }
     fileprivate func optionalName(_ parameter: String) -> Name? { self[parameter].map { Name($0) } }
 }
