@@ -28,6 +28,21 @@ import Wire
         for range in UsageHistory.Range.allCases { #expect(try samples(world, range).count == 2) }
     }
 
+    @Test(arguments: [false, true]) func lastMinutesAreStoredOnlyForTheDashboard(isEnabled: Bool) throws {
+        let world = try World()
+        let certificate = #"{"chain":"c","private_key":"k","expires":9999999999,"renewal":9999999999}"#
+        let settings = Bytes(#"{"port":8443,"listens_everywhere":false,"certificate":\#(certificate)}"#)
+        for command in ["auth prepare", "auth require"] { _ = try world.run(command) }
+        if isEnabled { try #require(try world.run("dashboard enable", input: settings).errno == 0) }
+        let osds = try world.threeUp()
+        for _ in 0..<4 {
+            for osd in osds { world.receive(osd.statistics(world.map), from: osd.session) }
+            world.holdUp(300_000)
+        }
+        try world.restart()
+        #expect(try samples(world, .hour).count == (isEnabled ? 2 : 0))
+    }
+
     @Test func monthIsBoundedAndSurvivesARestart() throws {
         let world = try World(), osds = try world.threeUp()
         for _ in 0..<2 * 35 {
