@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
+from harness.browser import Browser, Tab
 from harness.cluster import Cluster
 from harness.commands import Command
 from harness.dashboard import Dashboard
@@ -26,6 +27,20 @@ def measure(name: str, action: Callable[[], object]) -> None:
         action()
         times.append(1000 * (time.monotonic() - start))
     print(f"{name:40} {statistics.median(times):5.0f} ms  ({min(times):.0f} to {max(times):.0f})", flush=True)
+
+
+def measure_browser(browser: Browser, url: str) -> None:
+    def load() -> None:
+        tab.evaluate("document.body.remove()")
+        tab.call("Page.reload", ignoreCache=True)
+        while not tab.evaluate("['OSDs up', 'rbd/vm-'].every(text => document.body?.textContent.includes(text))"):
+            time.sleep(0.02)
+
+    tab = Tab(browser, url)
+    tab.visit()
+    tab.log_in("admin")
+    measure("the first screen in Chromium", load)
+    browser.close()
 
 
 def enlarge(cluster: Cluster, osds: int, port: int) -> None:
@@ -51,7 +66,8 @@ def main() -> None:
     with Workspace() as workspace, socket.create_server(("127.0.0.1", 0)) as silent, ThreadPoolExecutor(4) as threads:
         cluster = Cluster(workspace, monitors=1, is_encrypted=False)
         cluster.start()
-        get = Dashboard(cluster).admin.get
+        dashboard = Dashboard(cluster)
+        get = dashboard.admin.get
         enlarge(cluster, osds, silent.getsockname()[1])
         overview, images = get("/api/overview"), get("/api/images")["total"]
         print(f"{overview['osdmap']['num_up_osds']} OSDs, {images} images, PGs: {overview['pgmap']['pgs_by_state']}")
@@ -62,6 +78,7 @@ def main() -> None:
         overviews = threads.map(get, ["/api/overview"] * 40)
         measure("the same, during overviews", partial(get, "/api/files"))
         list(overviews)
+        measure_browser(Browser(workspace), dashboard.url)
 
 
 if __name__ == "__main__":
