@@ -73,7 +73,7 @@ package struct CommandName {
         "--data-objects", "--retain-snapshots", "--retain_snapshots",
         "--thick-provision", "--tls-verify-peer", "--version", "--wait", "--wait-for-space", "--off",
         "--whole-object", "--yes-i-really-mean-it", "--allow-existing-id", "--allow_existing_id", "--inherit-policies",
-        "--no-snapshots", "--replace",
+        "--no-snapshots", "--generate", "--replace",
         "--yes-i-really-really-mean-it", "-R", "-a", "-h", "-l",
     ]
 

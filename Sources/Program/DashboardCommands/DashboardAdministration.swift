@@ -1,9 +1,11 @@
 import ClusterMap
 import CommandSupport
 import DashboardServer
+import Glibc
 import MonitorCommands
 import MonitorModel
 import RADOS
+import Reports
 import SecureTransport
 import Tasks
 
@@ -25,6 +27,26 @@ struct DashboardAdministration {
         return hosts + all.filter { !$0.monitors.isEmpty }.map(\.host) + local
     }
 
+    /// Returns when the hosts serve. If none does, a dashboard that has worked returns to its former port.
+    func enable(_ settings: DashboardSettings, replacing former: DashboardSettings?) async throws -> DashboardReport {
+        var fallback = settings
+        if let former { (fallback.port, fallback.listensEverywhere) = (former.port, former.listensEverywhere) }
+        let canReturn = fallback == settings ? false : try await report().answers
+        let result = try await apply(settings)
+        if result.answers { return result }
+        if canReturn { _ = try await apply(fallback) }
+        throw CommandError(
+            errno: EHOSTUNREACH,
+            "no monitor answers at port \(settings.port), "
+                + (canReturn ? "so the dashboard keeps its address" : "although the dashboard is enabled")
+                + ": see the monitors' logs and the firewall, or give another --port")
+    }
+
+    private func apply(_ settings: DashboardSettings) async throws -> DashboardReport {
+        try await administration.send("dashboard enable", [:], input: settings.json())
+        return try await report(waiting: true)
+    }
+
     /// With `waiting`, the hosts get some time to apply the settings.
     func report(waiting: Bool = false) async throws -> DashboardReport {
         let status = try await status()
@@ -40,7 +62,8 @@ struct DashboardAdministration {
             while answers != status.isEnabled, await poller.next() {
                 answers = await TLSProbe.finds(certificate, at: endpoint)
             }
-            return DashboardReport.Server(endpoint, listensEverywhere: settings.listensEverywhere, answers: answers)
+            return DashboardReport.Server(
+                endpoint, listensEverywhere: settings.listensEverywhere, answers: answers, certificate)
         }
         return report
     }
@@ -49,7 +72,10 @@ struct DashboardAdministration {
 extension ClientOptions {
     func withDashboard(_ body: (DashboardAdministration) async throws -> Void) async throws {
         try await withCluster { connection in
-            let announced = try await connection.map().monitors.map(\.endpoint).filter { !$0.isEverywhere }
+            let quorum: QuorumReport = try await connection.silent.report("mon dump")
+            let announced = (quorum.mons + quorum.candidates).compactMap { Endpoint($0.addr) }.filter {
+                !$0.isEverywhere
+            }
             let hosts = Set(try (announced.isEmpty ? cluster.monitors : announced).map(\.host)).sorted()
             try await body(DashboardAdministration(administration: connection.silent, hosts: hosts))
         }

@@ -45,15 +45,7 @@ package struct DashboardCommand: AsyncParsableCommand {
                     port: port.map { UInt16($0) } ?? former?.port ?? Self.standardPort,
                     listensEverywhere: listen.map { $0 == .all } ?? former?.listensEverywhere ?? false,
                     certificate: try given ?? certificateOptions.renew(former?.certificate, for: names))
-                try await dashboard.administration.send("dashboard enable", [:], input: settings.json())
-                let report = try await dashboard.report(waiting: true)
-                clientOptions.output.show(report, plain: \.text)
-                guard report.servers.contains(where: \.answers) else {
-                    throw CommandError(
-                        errno: EHOSTUNREACH,
-                        "the dashboard is enabled, but no monitor answers at port \(settings.port): see the monitors' "
-                            + "logs and the firewall, or give another --port")
-                }
+                clientOptions.output.show(try await dashboard.enable(settings, replacing: former), plain: \.text)
             }
         }
     }

@@ -12,16 +12,19 @@ struct DashboardReport: ReadableReport {
         /// Whether the host of the command reaches it.
         let answers: Bool
         let loopbackOnly: Bool
+        let inCertificate: Bool
 
-        init(_ endpoint: Endpoint, listensEverywhere: Bool, answers: Bool) {
+        init(_ endpoint: Endpoint, listensEverywhere: Bool, answers: Bool, _ certificate: Certificate) {
             let host = endpoint.isLoopback && listensEverywhere ? HostName.current : endpoint.host
             url = "https://\(Endpoint(host: host, port: endpoint.port))"
             self.answers = answers
+            inCertificate = certificate.covers(host)
             loopbackOnly = endpoint.isLoopback && !listensEverywhere
         }
 
-        var text: String {
+        func text(isGenerated: Bool) -> String {
             guard answers else { return "\(url) (no answer)" }
+            if isGenerated, !inCertificate { return "\(url) (not in the certificate: run `nacre dashboard enable`)" }
             return loopbackOnly ? "\(url) (for other hosts, run `nacre dashboard enable --listen all`)" : url
         }
     }
@@ -44,10 +47,13 @@ struct DashboardReport: ReadableReport {
     var servers: [Server] = []
     var certificate: CertificateSummary?
 
+    var answers: Bool { servers.contains(where: \.answers) }
+
     var text: String {
         guard enabled, let certificate else { return "the dashboard is disabled" }
+        let addresses = servers.map { "address:      " + $0.text(isGenerated: certificate.generated) }
         return """
-            \(servers.map { "address:      \($0.text)" }.joined(separator: "\n"))
+            \(addresses.joined(separator: "\n"))
             certificate:  \(certificate.generated ? "generated " : "")for \(certificate.names.joined(separator: ", "))
             expires:      \(certificate.expires)
             SHA-256:      \(certificate.fingerprint)

@@ -35,16 +35,18 @@ def test_certificates_are_replaced_while_sessions_stay(own_cluster, workspace):
     dashboard.certificate.write_text((authority.pki / "ca-cert.pem").read_text())
     assert (admin.session_status(), admin.session_status(Host="nacre.example")) == (200, 421)
 
-    assert "replaces your" in dashboard.command.attempt("enable", "--hostname", "nacre.example").stderr
+    assert "DASHBOARD_CERTIFICATE" not in dashboard.cluster.health_checks()
+    assert "--generate" in dashboard.command.error("enable", "--hostname", "nacre.example")
+    assert dashboard.enable("--generate")["certificate"]["generated"]
 
     # A generated certificate near its end is renewed, with its names.
-    names = ("-subj", "/CN=Nacre dashboard", "-addext", "subjectAltName=IP:127.0.0.1,IP:fd00::1,DNS:old.example")
-    authority.openssl("req", "-x509", "-key", "pki/server-key.pem", *names, "-days", 2, "-out", "old.pem")
-    old = dashboard.enable("--certificate", "old.pem", "--private-key", "pki/server-key.pem")["certificate"]
+    old = dashboard.use_aged_certificate("IP:fd00::1,DNS:old.example")["certificate"]
+    assert "not in the certificate" in dashboard.command("status")
     new = dashboard.enable()["certificate"]
     assert new["expires"] > old["expires"]
     assert set(old["names"]) <= set(new["names"])
     assert admin.session_status(Host="old.example") == 200
+    assert "old.example" not in dashboard.enable("--generate")["certificate"]["names"]
 
 
 def test_enabling_and_disabling(own_cluster, workspace):
@@ -55,15 +57,13 @@ def test_enabling_and_disabling(own_cluster, workspace):
     admin = dashboard.admin
     port = int(workspace.address().rsplit(":", 1)[1])
     with socket.create_server((dashboard.host, port)):
-        assert "no monitor answers" in dashboard.command.error("enable", "--port", port)
+        assert "keeps its address" in dashboard.command.error("enable", "--port", port)
+        assert admin.session_status() == 200
+        dashboard.command("disable")
         assert not dashboard.is_listening()
+        assert "no monitor answers" in dashboard.command.error("enable", "--port", port)
     dashboard.port = port
     wait_until("the monitor takes the port", dashboard.is_listening)
-    assert admin.session_status() == 200
-
-    dashboard.command("disable")
-    assert not dashboard.is_listening()
-    dashboard.enable()
     assert admin.session_status() == 401
     cluster.restart("mon.a")
     admin = dashboard.login("admin")
@@ -88,6 +88,8 @@ def test_cluster_on_loopback_opens_to_a_desk(hosts):
 def test_manual_on_every_host_and_without_a_quorum(hosts, workspace):
     need_packages("jq")
     hosts.start()
+    # Its monitor has no vote.
+    hosts.add().join(hosts[0])
     first, shells = hosts[0], Shells()
     first.nacre("osd", "pool", "create", "vms", 8)
     first.nacre("rbd", "pool", "init", "vms")

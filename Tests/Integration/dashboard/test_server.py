@@ -26,11 +26,13 @@ def test_other_sites_cannot_use_a_session(dashboard):
         ({"Cookie": cookie}, 403),
         (own | {"Origin": "https://other.example"}, 403),
         (own | {"Origin": f"https://{dashboard.host}:7480"}, 403),
+        (own | {"Origin": dashboard.url.replace("https", "http")}, 403),
         (own | {"Origin": "null"}, 403),
         (own | {"Sec-Fetch-Site": "same-site"}, 403),
         (own | {"Host": "other.example", "Origin": "https://other.example"}, 421),
     ]:
         assert browser.request("DELETE", "/api/session", headers=headers).status == status, headers
+    assert browser.request("GET", "/", headers={"Host": "localhost:443", "Origin": "https://localhost"}).status == 200
     form = {"Content-Type": "text/plain"}
     assert browser.request("POST", "/api/session", {"name": "admin", "password": PASSWORD}, form).status == 415
 
@@ -122,12 +124,16 @@ def test_bad_input_changes_nothing(dashboard, workspace):
     certificate, key = authority.pki / "server-cert.pem", authority.pki / "server-key.pem"
     authority.openssl("pkey", "-in", key, "-aes128", "-passout", "pass:secret", "-out", "encrypted")
     authority.openssl("x509", "-in", certificate, "-signkey", key, "-days", -1, "-out", "expired")
+    names = ("-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost")
+    authority.openssl("req", "-x509", "-newkey", "ed25519", "-nodes", *names, "-keyout", "ed.key", "-out", "ed.pem")
     before = dashboard.command("status")
     for options, words in [
         (("--port", 0), "1 to 65535"),
         (("--hostname", "a,DNS:b"), "give a DNS name"),
         (("--private-key", key), "needs --certificate"),
         (("--certificate", certificate, "--hostname", "a"), "leave out"),
+        (("--certificate", workspace / "ed.pem", "--private-key", workspace / "ed.key"), "use RSA"),
+        (("--certificate", authority.pki / "ca-cert.pem"), "subjectAltName"),
         (("--certificate", key), "has no certificate"),
         (("--certificate", certificate), "no unencrypted key"),
         (("--certificate", certificate, "--private-key", workspace / "encrypted"), "no unencrypted key"),

@@ -6,8 +6,10 @@ import functools
 import http.client
 import json
 import ssl
+import time
 import urllib.parse
 
+from .commands import Command
 from .processes import TIMEOUT, wait_until
 
 PASSWORD = "correct horse"
@@ -85,6 +87,21 @@ class Dashboard:
         report = self.command.json("enable", *options)
         self.certificate.write_text(self.command("certificate"))
         return report
+
+    def use_aged_certificate(self, names="IP:127.0.0.1"):
+        """Installs a certificate that looks generated, and has two days left."""
+        workspace = self.cluster.workspace
+        (workspace / "aged.index").write_text("")
+        (workspace / "aged.conf").write_text(
+            "[test]\ndatabase=aged.index\ncopy_extensions=copy\npolicy=names\n[names]\ncommonName=supplied\n"
+        )
+        openssl, start = Command(workspace, "openssl"), f"{time.gmtime().tm_year - 2}0101000000Z"
+        key = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-384", "-nodes", "-keyout", "aged.key")
+        openssl("req", *key, "-subj", "/CN=Nacre dashboard", "-addext", f"subjectAltName={names}", "-out", "aged.csr")
+        sign = openssl.extended("ca", "-batch", "-config", "aged.conf", "-name", "test", "-selfsign", "-rand_serial")
+        files = ("-keyfile", "aged.key", "-in", "aged.csr", "-outdir", ".", "-out", "aged.pem")
+        sign(*files, "-md", "sha256", "-startdate", start, "-days", 2)
+        return self.enable("--certificate", "aged.pem", "--private-key", "aged.key")
 
     def set_password(self, name, *entity, password=PASSWORD):
         file = self.cluster.path / "password"

@@ -37,8 +37,18 @@ package struct RequestGuard: Sendable {
     private func checkOrigin(_ request: WebRequest) throws(WebError) {
         let headers = request.headers
         let isLink = request.method == "GET" && request.path == "/" && headers["Sec-Fetch-Mode"] == ["navigate"]
-        guard headers["Origin"].allSatisfy({ $0.lowercased() == "https://" + request.authority }),
-            isLink || headers["Sec-Fetch-Site"].allSatisfy({ $0 == "same-origin" || $0 == "none" })
+        for origin in headers["Origin"] where Self.endpoint(of: origin) != Endpoint(request.authority, defaultPort: 443)
+        {
+            throw WebError(
+                403,
+                "the request comes from another site: 'Origin' is \(origin), and 'Host' is \(request.authority). "
+                    + "A proxy must pass on 'Host' with its port")
+        }
+        guard isLink || headers["Sec-Fetch-Site"].allSatisfy({ $0 == "same-origin" || $0 == "none" })
         else { throw WebError(403, "the request comes from another site: open the dashboard itself") }
+    }
+
+    private static func endpoint(of origin: String) -> Endpoint? {
+        origin.hasPrefix("https://") ? Endpoint(origin.trimmingPrefix("https://").lowercased(), defaultPort: 443) : nil
     }
 }
