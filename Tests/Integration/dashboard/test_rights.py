@@ -59,7 +59,7 @@ def check_reader(dashboard, routes):
     reader = dashboard.add_user("reader", mon="allow r", osd="allow r class-read")
     responses = complete(lambda: routes.send(reader, PRIVATE))
     check_statuses(responses, FOR_ALL_USERS | ABOUT_A_POOL | {"s3"})
-    for name in *ABOUT_A_POOL, "overview", "log", "s3":
+    for name in *ABOUT_A_POOL, "overview", "log", "mirror", "s3":
         assert PRIVATE.encode() in responses[name].body, name
     check_hidden(responses, routes.content.key["secret_key"])
     assert responses["rights"].json["changes"] == []

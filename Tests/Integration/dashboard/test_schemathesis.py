@@ -61,12 +61,14 @@ def test_api_matches_its_description(schemathesis, isolated_dashboard, workspace
         options = ("--checks", "all", "--max-examples", 20, "--seed", SEED, "--no-color", "--no-shrink")
         result = schemathesis.attempt("run", "openapi.json", *server, *login, *options, *selection)
         print(result.stdout, result.stderr)
-        return result.returncode
+        assert result.returncode == 0
 
     # These come last: OSDs that are out store nothing, and a logout ends the session.
-    last = "^(osd_out|session_remove)$"
-    assert [
-        run("--exclude-operation-id-regex", last),
-        run("--include-operation-id", "osd_out"),
-        run("--include-operation-id", "session_remove"),
-    ] == [0, 0, 0]
+    last = ("osd_out", "session_remove")
+    run("--exclude-operation-id-regex", f"^({'|'.join(last)})$")
+    for operation in last:
+        dashboard.admin.get("/api/session")
+        run("--include-operation-id", operation)
+    # To schemathesis, a command that crashes looks like one that refuses.
+    failures = [line for line in dashboard.cluster.daemons["mon.a"].output.splitlines() if "': failed: " in line]
+    assert failures and [line for line in failures if "interrupted by signal" in line] == []

@@ -64,6 +64,7 @@ class Content:
             cluster.rbd("snap", "schedule", "add", "1w", "--keep", 2, "--pool", pool)
             cluster.nacre("backup", "create", image, "--to", TARGET)
             cluster.nacre("backup", "schedule", "add", "1w", "--keep", 2, "--to", TARGET, "--pool", pool)
+        cluster.rbd("mirror", "pool", "enable", PRIVATE, "image")
         self.key = perform(admin, "s3/user/create", user=PRIVATE)["result"]
 
     def values(self, operation, pool):
