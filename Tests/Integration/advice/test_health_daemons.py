@@ -1,7 +1,6 @@
 """The advice about monitors, gateways and the places of OSDs leads out."""
 
 import pytest
-from harness.certificates import Authority
 from harness.dashboard import Dashboard
 from harness.disks import assert_same
 from harness.health_advice import KEPT, Advice, check_image, renew_pool, store_image
@@ -145,9 +144,9 @@ def test_refusing_webhook(own_cluster, workspace):
     advice.wait_for_end()
 
 
-def test_expiring_certificate(own_cluster, workspace):
-    dashboard, pki = Dashboard(own_cluster(1, osds=0)), Authority(workspace).pki
-    dashboard.enable("--certificate", pki / "server-cert.pem", "--private-key", pki / "server-key.pem")
+def test_expiring_certificate(own_cluster):
+    dashboard = Dashboard(own_cluster(1, osds=0))
+    dashboard.use_aged_certificate()
     advice = Advice(dashboard.cluster.nacre, "DASHBOARD_CERTIFICATE")
-    dashboard.cluster.nacre(*advice.words("dashboard enable"), "--hostname", "localhost")
+    advice.run("dashboard enable")
     advice.wait_for_end()

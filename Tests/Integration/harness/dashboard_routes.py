@@ -82,7 +82,8 @@ class Content:
             "osd": {"id": 0},
             "pool": {"name": pool, "limit": "max_bytes", "value": "1G"},
             "s3": {"user": PRIVATE, "access_key": self.key["access_key"], "confirm": PRIVATE},
-            "schedule_": {"image": name, "confirm": pool},
+            "schedule_trash": {"confirm": pool},
+            "schedule_": {"image": name},
             "snapshot_remove": {"confirm": snapshot},
             "trash": {"id": trashed, "confirm": trashed},
         }

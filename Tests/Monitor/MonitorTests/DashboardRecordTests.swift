@@ -5,8 +5,8 @@ import Wire
 
 /// The monitors keep the dashboard's settings, users and log lines.
 @Suite struct DashboardRecordTests {
-    private func settings(port: UInt16 = 8443, privateKey: String = "hidden", expires: UInt64 = .max) -> Bytes {
-        let certificate = DashboardCertificate(chain: "chain", privateKey: privateKey, expires: expires)
+    private func settings(port: UInt16 = 8443, privateKey: String = "hidden", renewal: UInt64 = .max) -> Bytes {
+        let certificate = DashboardCertificate(chain: "chain", privateKey: privateKey, expires: .max, renewal: renewal)
         return DashboardSettings(port: port, listensEverywhere: false, certificate: certificate).json()
     }
 
@@ -63,8 +63,8 @@ import Wire
 
     @Test func healthWarnsBeforeTheCertificateExpires() throws {
         let world = try enabledWorld()
-        for (days, warns) in [(29, true), (31, false)] as [(UInt64, Bool)] {
-            _ = try world.run("dashboard enable", input: settings(expires: world.wallSeconds + days * 86400))
+        for (seconds, warns) in [(0, true), (1, false)] as [(UInt64, Bool)] {
+            _ = try world.run("dashboard enable", input: settings(renewal: world.wallSeconds + seconds))
             #expect(try (world.details(of: "DASHBOARD_CERTIFICATE") != nil) == warns)
         }
     }

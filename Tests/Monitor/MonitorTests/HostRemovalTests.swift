@@ -31,6 +31,7 @@ import Wire
         try ask("auth prepare")
         try ask("auth require")
         try ask("auth get-or-create", ["entity": "client.vms", "caps mon": "profile rbd"])
+        _ = try world.run("dashboard user set", ["name": "vms"], input: Bytes("hash"))
         for osd in osds {
             world.receive(.wantTickets, from: osd.session)
             world.receive(osd.leading(world.map, .activeClean), from: osd.session)
@@ -110,6 +111,7 @@ import Wire
         }
         let last = try step()
         #expect(last.waiting == [] && last.clients == ["client.vms"])
+        #expect(last.renewals == ["nacre dashboard user set vms"])
         for (name, old) in zip(names, before) { #expect(keys(name).count == 1 && keys(name).isDisjoint(with: old)) }
         #expect(try ask("host rm", ["host": "opal"]).errno == ENOENT)
     }

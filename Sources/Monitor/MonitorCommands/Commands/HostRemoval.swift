@@ -282,8 +282,18 @@ extension HostCommands {
                     && draft.records.gateway(renewing: entity.name) == nil
                     && UInt64(entity.secret?.made.seconds ?? 0) <= removal.since
             }.map(\.name.text)
+            report.renewals = renewals(draft.records)
             draft.setRecord(HostRemoval.key, to: nil)
         }
         return CommandResult(report)
+    }
+
+    private static func renewals(_ records: MonitorRecords) -> [String]? {
+        var commands = records.dashboardUsers.map { "nacre dashboard user set \($0.name)" }
+        if records.dashboard.settings != nil {
+            commands.append("nacre dashboard enable --generate    # or with a new certificate of your own")
+        }
+        if records.webhook != nil { commands.append("nacre webhook set -i FILE") }
+        return commands.isEmpty ? nil : commands
     }
 }

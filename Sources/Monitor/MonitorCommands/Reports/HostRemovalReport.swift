@@ -8,4 +8,6 @@ package struct HostRemovalReport: Report, Hashable, Sendable {
     package var administrator: EntityReport?
     /// At the end: clients whose keys the host could read, and that have not been changed since.
     package var clients: [String]?
+    /// At the end: the commands that replace the other secrets which the host could read.
+    package var renewals: [String]?
 }

@@ -8,9 +8,11 @@ package struct DashboardCertificate: Report, Hashable, Sendable {
     package var privateKey: String
     /// In seconds since 1970.
     package var expires: UInt64
+    /// From when health asks for a new certificate.
+    package var renewal: UInt64
 
-    package init(chain: String, privateKey: String, expires: UInt64) {
-        (self.chain, self.privateKey, self.expires) = (chain, privateKey, expires)
+    package init(chain: String, privateKey: String, expires: UInt64, renewal: UInt64) {
+        (self.chain, self.privateKey, self.expires, self.renewal) = (chain, privateKey, expires, renewal)
     }
 }
 

@@ -140,6 +140,10 @@ struct HostRemovalSteps: Sendable {
             output.printMessage("It could read the keys of these clients. Change them:")
             for client in clients { output.printMessage("    nacre auth rotate \(client) -o FILE") }
         }
+        if let renewals = report.renewals {
+            output.printMessage("It could read the secrets of the dashboard or the webhook. Replace them:")
+            for command in renewals { output.printMessage("    \(command)") }
+        }
         output.show(report) { _ in "" }
         return false
     }
