@@ -19,6 +19,8 @@ MARKUP = "<img src=x onerror=a()> &amp;+#?%é"
 
 @pytest.fixture(scope="module")
 def cluster(dashboard):
+    # The gateway has started without a key.
+    dashboard.cluster.restart("nbd")
     dashboard.cluster.create_pool("vms")
     dashboard.cluster.nacre("backup", "target", "add", "nas", dashboard.cluster.path / "nas")
     wait_until("the dashboard listens", dashboard.is_listening)
@@ -263,6 +265,27 @@ def test_work_survives_its_tab_and_unread_parts_are_unknown(cluster, tab):
     assert "late" in cluster.rbd.json("ls", "vms")
 
 
+def test_stopped_job_is_announced_until_it_is_repeated(cluster, tab):
+    tab.evaluate("window.confirm = () => true")
+    cluster.nacre("osd", "pause")
+    try:
+        tab.click("Create image")
+        tab.submit(image="vms/stopped", size="1M")
+        tab.click("Close")
+        tab.click("Stop")
+        tab.shows("job", "failed", within=".notices")
+    finally:
+        cluster.nacre("osd", "unpause")
+    tab.click("Jobs")
+    tab.shows("interrupted")
+    tab.click("Images")
+    tab.shows("All pools")
+    tab.change("Create image", image="vms/stopped", size="1M")
+    tab.click("Jobs")
+    tab.shows("run again later")
+    assert "interrupted" not in tab.text()
+
+
 def test_keyboard_alone(cluster, visitor):
     def enter(first, second):
         visitor.wait("a field has the focus", "document.activeElement.matches('input')")
@@ -352,7 +375,7 @@ def test_log_out(tab):
 def test_state_is_unknown_without_an_answer(cluster, tab):
     tab.shows("OSDs up")
     cluster.stop("mon.a")
-    tab.shows("State unknown", "does not answer", "vms")
+    tab.shows("No answer from the cluster", "State unknown", "does not answer", "vms")
     cluster.start_again("mon.a")
     tab.log_in("admin")
 

@@ -12,6 +12,8 @@
  */
 
 const READ_TIMEOUT_SECONDS = 15;
+const RETRIES = 20;
+const RETRY_SECONDS = 3;
 
 /** @type {Map<string, Poller>} By path: a drawing reads each path with one query. */
 const pollers = new Map();
@@ -69,7 +71,7 @@ class Poller {
     const answer = await request('GET', this.url, undefined, READ_TIMEOUT_SECONDS);
     const lacksPart = Object.values(answer.value ?? {}).some(part => part?.unknown && !part.value);
     this.#failures = isOutage(answer) || lacksPart ? this.#failures + 1 : 0;
-    const pause = this.#failures ? Math.min(this.seconds, 2 ** this.#failures) : this.seconds;
+    const pause = this.#failures && this.#failures <= RETRIES ? Math.min(this.seconds, RETRY_SECONDS) : this.seconds;
     this.reading = isOutage(answer) ? {...answer, value: this.reading.value} : answer;
     // The reading may have expired during the request.
     this.#due = Math.min(this.#due, performance.now() + 1000 * pause);

@@ -29,10 +29,12 @@ export function section(heading, content, ...controls) {
  * Draws the value of a reading, and says if it is missing or old.
  * @param {import('./state.js').Reading} reading
  * @param {(value: any) => Content} draw
+ * @param {(reason: string) => Content} explain
  */
-export function known({value, unknown}, draw) {
+export function known({value, unknown, status}, draw, explain = unknownNote) {
+  if (status < 500) return make('div.check.warn', message(unknown));
   return make('div',
-    unknown && unknownNote(unknown),
+    unknown && explain(unknown),
     value === undefined ? !unknown && note('Loading…') : make(unknown ? 'div.stale' : 'div', draw(value)));
 }
 
@@ -104,6 +106,15 @@ export function table(name, columns, items, {order, rows = 25} = {}) {
       make('thead', make('tr', columns.map(head))),
       make('tbody', sorted.slice(0, limit).map(row)))),
     items.length > limit && more(`Show more of ${count(items.length)}`, `${name} rows`, 4 * limit));
+}
+
+/** Moves through a list of which the server sends `rows` at a time. The choice `name` is the offset. */
+export function pager(name, rows, total) {
+  const offset = chosen(name, 0);
+  return (total > rows || offset > 0) && make('div.tools.more',
+    button('Previous', () => choose(name, offset - rows), {disabled: !offset}),
+    button('Next', () => choose(name, offset + rows), {disabled: offset + rows >= total}),
+    quiet(`${count(offset + 1)} to ${count(Math.min(offset + rows, total))} of ${count(total)}`));
 }
 
 export const more = (text, name, value) => make('div.more', button(text, () => choose(name, value)));

@@ -1,15 +1,15 @@
 // The targets of backups, and the backups in one of them.
 
 import {make} from '../common/dom.js';
-import {count, date, joined, size} from '../common/format.js';
-import {read, refresh} from '../common/state.js';
-import {actionColumn, button, column, known, note, orUnknown, section, table, textColumn} from '../common/widgets.js';
+import {date, joined, size} from '../common/format.js';
+import {chosen, read, refresh} from '../common/state.js';
+import {actionColumn, button, column, known, orUnknown, pager, section, table, textColumn} from '../common/widgets.js';
 import {readOverview} from '../dashboard/api.js';
 import {action} from '../dashboard/changes.js';
 import {address, headline, targetLink} from '../dashboard/navigation.js';
 import {backupSchedules, targetOptions} from './schedules.js';
 
-const MOST_BACKUPS = 1000;
+const ROWS = 100;
 
 export function backUpAction(image) {
   if (!readOverview().value?.details.sections.includes('backups')) return null;
@@ -34,7 +34,7 @@ export function backupsScreen() {
 
 /** A listing reads the target itself, which may cost money. So it is not polled. */
 export function targetScreen({name: target, image}) {
-  const listing = read('api/backups', {target, image, limit: MOST_BACKUPS}, Infinity);
+  const listing = read('api/backups', {target, image, offset: chosen('offset', 0), limit: ROWS}, Infinity);
   const search = event => {
     event.preventDefault();
     location.hash = address('target', {name: target, image: new FormData(event.target).get('image')});
@@ -42,12 +42,14 @@ export function targetScreen({name: target, image}) {
   return [
     headline(image ? ['Backups in ', targetLink(target)] : 'Backup target', image ?? target,
       make('form', {onsubmit: search},
-        make('input', {type: 'search', name: 'image', placeholder: 'Find pool/image', 'aria-label': 'Image'})),
+        make('input', {
+          type: 'search', name: 'image', placeholder: 'Find pool/image', pattern: '.+/.+',
+          title: 'The whole name of an image, such as rbd/vm1',
+        })),
       button('Refresh', refresh)),
     known(listing, ({backups}) => known(backups, ({newest, total}) => [
       backupTable(target, newest),
-      total > newest.length && note(`These are the newest ${count(newest.length)} of ${count(total)} backups. `,
-        action('Restore an older one', 'backup/restore', {target}, {values: {image}})),
+      pager('offset', ROWS, total),
     ])),
   ];
 }
@@ -61,5 +63,5 @@ function backupTable(target, backups) {
     column('Added', backup => orUnknown(backup.added_bytes, size)),
     actionColumn(({image, name, id}) => action('Restore', 'backup/restore', {image, target, backup: name, image_id: id},
       {values: {destination: `${image}-restored`}})),
-  ], backups);
+  ], backups, {rows: ROWS});
 }

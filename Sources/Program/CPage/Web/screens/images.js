@@ -3,10 +3,10 @@
 import {make} from '../common/dom.js';
 import {count, date, size} from '../common/format.js';
 import {slowest} from '../common/inventory.js';
-import {choose, chosen, read} from '../common/state.js';
+import {chosen, read} from '../common/state.js';
 import {
-  actionColumn, button, column, fact, filterField, known, lines, orUnknown, properties, quiet, section, sortColumn,
-  table, textColumn, unknown, unknownNote,
+  actionColumn, column, fact, filterField, known, lines, message, orUnknown, pager, properties, quiet, section,
+  sortColumn, table, textColumn, unknown, unknownNote,
 } from '../common/widgets.js';
 import {ago, rights} from '../dashboard/api.js';
 import {action} from '../dashboard/changes.js';
@@ -16,7 +16,11 @@ import {lag, mirrorState} from './services.js';
 
 const detail = format => ({details}) => details.unknown ? unknown(details.unknown) : format(details.value);
 const COLUMNS = [
-  column('Image', row => [link('image', row.image), row.details.value?.is_clone && quiet(' clone')], 'name'),
+  column('Image', ({image, details: {value}}) => [
+    link('image', image),
+    value?.is_clone && quiet(' clone'),
+    value?.problem && make('b.bad', {title: value.problem}, ' unusable'),
+  ], 'name'),
   column('Size', detail(details => size(details.size))),
   column('Snapshots', detail(details => count(details.snapshots))),
   column('Last snapshot', detail(details => details.last_snapshot && ago(details.last_snapshot))),
@@ -36,10 +40,7 @@ export function imageTable({pool = '', rows = 25, order = 'Image'}) {
   return known(read('api/images', {pool, filter, sort, offset, limit: rows}), ({images, problems, total}) => [
     make('div', problems.map(unknownNote)),
     (images.length > 0 || !problems.length) && table('images', COLUMNS, images, {order, rows}),
-    (total > rows || offset > 0) && make('div.tools.more',
-      button('Previous', () => choose(position, offset - rows), {disabled: !offset}),
-      button('Next', () => choose(position, offset + rows), {disabled: offset + rows >= total}),
-      quiet(`${count(offset + 1)} to ${count(offset + images.length)} of ${count(total)}`)),
+    pager(position, rows, total),
   ]);
 }
 
@@ -56,12 +57,18 @@ export function imageScreen({name}) {
   return known(read('api/image', {name}), view => {
     const {image, details, load} = view;
     const [pool] = image.split('/');
+    const kind = ['Image in ', link('pool', pool)];
+    const leaving = {next: address('pool', {name: pool})};
+    if (view.is_incomplete) {
+      return [headline(kind, image, action('Remove', 'image/remove', {image}, leaving)), problem(details.unknown)];
+    }
     return [
-      headline(['Image in ', link('pool', pool)], image,
+      headline(kind, image,
         action('Grow', 'image/grow', {image}),
         backUpAction(image),
         details.value?.parent && action('Flatten', 'image/flatten', {image}),
-        action('Move to trash', 'image/trash', {image}, {next: address('pool', {name: pool})})),
+        action('Move to trash', 'image/trash', {image}, leaving)),
+      problem(details.value?.problem),
       make('div.summary',
         fact(orUnknown(details.value?.size, size), 'size'),
         load && [
@@ -81,8 +88,13 @@ export function imageScreen({name}) {
   });
 }
 
-/** A parent or a clone. */
-const relative = ({image}) => image ? link('image', image) : quiet('an image in a pool that you may not see');
+const problem = text => text && make('div.check.bad.alarm', make('div', message(text)));
+
+/** A parent or a clone. The name of one in the trash may belong to another image by now. */
+function relative({image, is_trashed: isTrashed}) {
+  if (!image) return quiet('an image in a pool that you may not see');
+  return isTrashed ? [quiet('in the trash: '), image] : link('image', image);
+}
 
 function imageProperties({image, details: {value: details}, users, last_backups: backups, mirror}) {
   const list = (reading, empty, line) => known(reading, items => items.length ? lines(items.map(line)) : empty);

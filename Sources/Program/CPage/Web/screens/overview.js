@@ -6,7 +6,7 @@ import {graphs} from '../common/graphs.js';
 import {checks, clusterState, recovery, summary} from '../common/health.js';
 import {hostCards, logLines, poolTable} from '../common/inventory.js';
 import {chosen, read} from '../common/state.js';
-import {filterField, known, more, quiet, section, switcher} from '../common/widgets.js';
+import {filterField, known, message, more, quiet, section, switcher} from '../common/widgets.js';
 import {readOverview} from '../dashboard/api.js';
 import {action} from '../dashboard/changes.js';
 import {address, headline, link} from '../dashboard/navigation.js';
@@ -34,7 +34,15 @@ export function overviewScreen() {
     section('Hosts and disks', hostCards(hosts(overview), link, SHOWN.hosts)),
     section('Images', images, imageControls()),
     section('Log', logLines(overview.log.slice(-SHOWN.lines)), make('a', {href: address('log')}, 'Whole log')),
-  ]);
+  ], outage);
+}
+
+function outage(reason) {
+  return make('div.check.bad.alarm',
+    make('h1', 'No answer from the cluster'),
+    make('div', message(reason)),
+    make('div', 'Advice: try this page on the host of another monitor. If none has a quorum, start the missing ',
+      'monitors, and check the network between them.'));
 }
 
 /** In a young cluster, the axis begins at the first sample. */
