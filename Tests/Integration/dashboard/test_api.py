@@ -168,6 +168,11 @@ def test_backups_and_schedules(cluster, admin):
     change(admin, "backup/create", image="vms/saved", target="help")
     change(admin, "backup/restore", image="vms/saved", target="help", destination="vms/restored")
     assert cluster.content("vms/restored") == cluster.content("vms/saved")
+    preview = functools.partial(admin.get, "/api/backup/restore/preview", target="help")
+    cluster.create_image("vms/huge", "100T")
+    assert "needs up to 100 TiB" in preview(image="vms/huge")["loss"][0]
+    assert "can still store" in preview(image="vms/gone")["loss"][0]
+    wait_until("the free space is known", lambda: preview(image="vms/saved")["loss"] == [])
 
     times, image = {"interval": "1d", "start": "02:00:00+00:00"}, {"pool": "vms", "image": "saved"}
     for kind, verb, command, subject, settings in [

@@ -75,7 +75,8 @@ extension ImageAccess {
             case Errno.noEntry: "it was removed or rolled back meanwhile"
             case Errno.readOnly: "it is not the primary of its mirror"
             case Errno.stale: "the snapshot was removed meanwhile"
-            case Errno.invalid, Errno.noSpace: "its size has changed: repeat the command"
+            case Errno.invalid: "its size has changed: repeat the command"
+            case Errno.noSpace: "no space left: its pool is full, or it was shrunk meanwhile"
             default: String(cString: strerror(errno))
             }
         return RBDError(errno: errno, "image '\(label)': \(what): \(reason)")

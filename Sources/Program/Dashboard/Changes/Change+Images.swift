@@ -16,7 +16,7 @@ extension Change {
             needs: .write(.image)),
         Change(
             "image/flatten", "Flatten a clone", "It gets all its data, and needs its parent no longer.",
-            command: "rbd flatten {image}", [.image], needs: .write(.image)),
+            command: "rbd flatten {image}", [.image], needs: .write(.image), loss: lossOfCopying),
         Change(
             "image/trash", "Move an image to the trash", "It can be restored until it is removed from there.",
             command: "rbd trash mv {image}", [.image], needs: .write(.image), confirming: .image,
@@ -78,8 +78,14 @@ extension Change {
                 .image, .target, Parameter("backup", "Backup", .text(.name), help: "Default: the newest.").optional,
                 Parameter("image_id", "Image ID", .text(.name), help: "If several images had this name.").optional,
                 restored.optional,
-            ], needs: .read(.image), .write(restored, or: .image), openTarget),
+            ], needs: .read(.image), .write(restored, or: .image), openTarget, loss: lossOfCopying),
     ]
+
+    private static func lossOfCopying(_ call: Call) async throws -> [String] {
+        let spec = try call.arguments.spec
+        return try await Loss.ofCopying(
+            spec, into: call.arguments.place(restored)?.pool ?? spec.pool, for: call.viewer())
+    }
 }
 
 extension Arguments {
