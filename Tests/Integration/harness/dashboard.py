@@ -93,12 +93,13 @@ class Dashboard:
         workspace = self.cluster.workspace
         (workspace / "aged.index").write_text("")
         (workspace / "aged.conf").write_text(
-            "[test]\ndatabase=aged.index\ncopy_extensions=copy\npolicy=names\n[names]\ncommonName=supplied\n"
+            "[test]\ndatabase=aged.index\nrand_serial=yes\ncopy_extensions=copy\n"
+            "policy=names\n[names]\ncommonName=supplied\n"
         )
         openssl, start = Command(workspace, "openssl"), f"{time.gmtime().tm_year - 2}0101000000Z"
         key = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-384", "-nodes", "-keyout", "aged.key")
         openssl("req", *key, "-subj", "/CN=Nacre dashboard", "-addext", f"subjectAltName={names}", "-out", "aged.csr")
-        sign = openssl.extended("ca", "-batch", "-config", "aged.conf", "-name", "test", "-selfsign", "-rand_serial")
+        sign = openssl.extended("ca", "-batch", "-config", "aged.conf", "-name", "test", "-selfsign")
         files = ("-keyfile", "aged.key", "-in", "aged.csr", "-outdir", ".", "-out", "aged.pem")
         sign(*files, "-md", "sha256", "-startdate", start, "-days", 2)
         return self.enable("--certificate", "aged.pem", "--private-key", "aged.key")
