@@ -174,9 +174,12 @@ struct BackupPass: Sendable {
         }
     }
 
-    /// Whether the schedule still exists. A schedule that was removed during the pass must not delete any more backups.
+    /// Whether the schedule still exists, with the same retention. Otherwise the pass must not delete any more backups.
     private func exists(_ schedule: BackupSchedule) async throws -> Bool {
-        try await cluster.backupScheduleRecords().contains { $0.id == schedule.record.id }
+        let record = schedule.record
+        return try await cluster.backupScheduleRecords().contains {
+            ($0.id, $0.keep, $0.keepRemovedSeconds) == (record.id, record.keep, record.keepRemovedSeconds)
+        }
     }
 
     private func prune(

@@ -89,6 +89,7 @@ import RBD
         #expect(try await bench.schedules.expiredCount(for: subject, keeping: many) == 0)
         #expect(try await bench.schedules.expiredCount(for: subject, keeping: few) == 2)
         try await bench.schedules.add(hourly, keeping: few, for: subject, replacing: true)
+        #expect(try await bench.schedules.list().map(\.last) == [1_800_010_800])
         try await bench.passHour()
         #expect(try await bench.snapshots(of: "a") == ["auto-2027-01-15-1200"])
     }

@@ -188,6 +188,8 @@ def test_backups_and_schedules(cluster, admin):
             assert f"keeps {settings['keep']}." in admin.get(f"/api/schedule/{kind}/set/preview", **edited)["loss"][0]
             change(admin, f"schedule/{kind}/set", **edited, confirm="saved")
             assert cluster.nacre.json(*listing) == [first | {"keep": "2"}]
+            change(admin, f"schedule/{kind}/set", **edited | {"interval": "2d"}, confirm="saved")
+            assert [each["interval"] for each in cluster.nacre.json(*listing)] == ["2d"]
         change(admin, f"schedule/{kind}/remove", **subject)
         assert not cluster.nacre.json(*listing)
 

@@ -186,7 +186,7 @@ public struct SnapshotSchedules: Sendable {
         try await add(schedule, keeping: keep, for: subject, replacing: false)
     }
 
-    /// With `replacing`, a different schedule of the subject is replaced in one step.
+    /// With `replacing`, a different schedule of the subject is replaced in one step. Its progress stays if its times do.
     package func add(
         _ schedule: Schedule, keeping keep: Retention, for subject: SnapshotSchedule.Subject, replacing: Bool
     ) async throws(RBDError) {
@@ -212,7 +212,9 @@ public struct SnapshotSchedules: Sendable {
                 "'\(displayName(subject))' has a schedule, every \(old.stored.schedule.intervalText) keeping \(old.keep): remove that first"
             )
         }
-        try await images.perform([.setOmap(entries: [KeyValue(key, value)])], on: ImageNaming.schedules, "")
+        let continued = Bytes(definition.array + old.stored.record.encoded.array)
+        let entry = KeyValue(key, old.stored.schedule == schedule ? continued : value)
+        try await images.perform([.setOmap(entries: [entry])], on: ImageNaming.schedules, "")
     }
 
     /// Removes a schedule, but not its snapshots. Throws ENOENT when there is none.

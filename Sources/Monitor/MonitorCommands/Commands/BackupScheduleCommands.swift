@@ -20,6 +20,8 @@ enum BackupScheduleCommands {
         guard draft.map.pools[PoolID(schedule.poolId)] != nil else {
             throw CommandFailure(ENOENT, "pool '\(Text.short(schedule.pool))' does not exist")
         }
+        schedule.id = view.unguessable(8).array.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        schedule.since = view.wallSeconds
         if let known = draft.records.backupSchedules.first(where: schedule.hasSameSubjectAndTarget) {
             if (known.interval, known.startTime, known.keep) == (schedule.interval, schedule.startTime, schedule.keep),
                 (known.keepRemovedSeconds, known.verifySeconds) == (schedule.keepRemovedSeconds, schedule.verifySeconds)
@@ -33,13 +35,15 @@ enum BackupScheduleCommands {
                         + "\(known.interval) keeping \(known.keep): remove that first")
             }
             draft.setRecord(MonitorRecords.backupScheduleKey(known.id), to: nil)
+            // The progress of a schedule is stored under its ID, and is valid only for its times.
+            if (known.interval, known.startTime) == (schedule.interval, schedule.startTime) {
+                (schedule.id, schedule.since) = (known.id, known.since)
+            }
         }
         let all = draft.records.backupSchedules
         guard all.count < MonitorBounds.backupSchedules else {
             throw CommandFailure(ENOSPC, "there are \(all.count) backup schedules, which is the limit: give pools one")
         }
-        schedule.id = view.unguessable(8).array.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
-        schedule.since = view.wallSeconds
         try draft.requireRoomForRecord(for: MonitorRecords.backupScheduleKey(schedule.id), "")
         draft.setRecord(MonitorRecords.backupScheduleKey(schedule.id), to: schedule.json())
         return CommandResult(schedule)
