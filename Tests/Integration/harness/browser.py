@@ -1,6 +1,7 @@
 """Chromium, driven through its DevTools protocol, and the dashboard in it."""
 
 import base64
+import contextlib
 import itertools
 import json
 import socket
@@ -157,3 +158,13 @@ class Tab:
 
     def screenshot(self, file):
         file.write_bytes(base64.b64decode(self.call("Page.captureScreenshot")["data"]))
+
+
+def status_page(workspace, url, *texts):
+    """The markup of the status page, once it shows these texts. KEEP=1 keeps a picture of it."""
+    with contextlib.closing(Browser(workspace)) as browser:
+        tab = Tab(browser, url)
+        tab.call("Page.navigate", url=url)
+        tab.shows(*texts)
+        tab.screenshot(workspace / "page.png")
+        return tab.evaluate("document.documentElement.outerHTML")

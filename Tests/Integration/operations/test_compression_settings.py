@@ -6,10 +6,11 @@ import re
 
 import nbd
 import pytest
+from harness.browser import status_page
 from harness.ceph import CephClients, admit
 from harness.processes import wait_until
 from harness.single_host import SingleHost
-from harness.web import browser, request
+from harness.web import request
 
 pytestmark = pytest.mark.soak("compression")
 
@@ -137,6 +138,6 @@ def test_metrics_and_page_show_the_savings(workspace):
     )
     url = f"http://{host.metrics}/"
     wait_until("the metrics have the savings", lambda: all(line in request(url + "metrics")[1] for line in wanted))
-    page = browser(workspace)("--dump-dom", url)
+    page = status_page(workspace, url, "To compress")
     assert re.search(r">To compress</button>.*<td>5\.\d MiB</td><td>0 B</td>", page)
     host.process.stop()

@@ -7,10 +7,11 @@ import threading
 
 import nbd
 import pytest
+from harness.browser import status_page
 from harness.commands import Command
 from harness.processes import wait_until
 from harness.single_host import SingleHost
-from harness.web import browser, get_json, request
+from harness.web import get_json, request
 from harness.workspace import NACRE, Workspace
 
 MARKUP = "<img src=x onerror=document.title=1>"
@@ -69,15 +70,12 @@ def test_post_is_refused(host):
 
 @pytest.mark.long
 def test_browser_shows_names_as_text(host, workspace):
-    chromium = browser(workspace)
-    page = chromium("--dump-dom", f"http://{host.metrics}/")
+    page = status_page(workspace, f"http://{host.metrics}/", "rbd/team/idle")
     assert f"<title>lab {html.escape(MARKUP)} · " in page
     assert "<td>rbd/team/idle</td><td>3 GiB</td><td>1</td>" in page
     assert "can still be stored" in page
     assert page.count(html.escape(MARKUP)) >= 2
     assert "<img" not in page
-    # KEEP=1 keeps the picture.
-    chromium(f"--screenshot={workspace / 'page.png'}", f"http://{host.metrics}/")
     assert (workspace / "page.png").stat().st_size > 0
 
 
