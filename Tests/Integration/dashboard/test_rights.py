@@ -3,6 +3,7 @@
 A route must answer 403 unless it is listed here, so a new route cannot be forgotten.
 """
 
+import nbd
 from harness.dashboard import Client
 from harness.dashboard_routes import PRIVATE, Content, operations, perform
 from harness.processes import wait_until
@@ -83,13 +84,28 @@ def check_user_of_another_pool(tenant, routes):
         assert tenant.request("POST", "/api/snapshot/clone", clone).status == 403
 
 
+def check_busy_image(dashboard, tenant):
+    disk = nbd.NBD()
+    disk.connect_uri(dashboard.cluster.uri(f"{PRIVATE}/{PRIVATE}-disk"))
+
+    def is_listed():
+        disk.pread(4096, 0)
+        return bool(dashboard.cluster.nacre.json("overview")["images"])
+
+    wait_until("the gateway reports the image's load", is_listed)
+    check_hidden(
+        complete(lambda: {path: tenant.request("GET", path) for path in ("/api/overview", "/api/images")}), PRIVATE
+    )
+    disk.shutdown()
+
+
 def test_every_route_checks_rights(dashboard):
     """This is one test, so that only one worker fills a cluster."""
     routes, cluster = Routes(dashboard), dashboard.cluster
     tenant = dashboard.add_user("tenant", mon="profile rbd", osd="profile rbd pool=rbd")
     jobs = dashboard.admin.get("/api/jobs")
-    # The pool appears in a health check, and its image in the statistics.
-    cluster.rbd("bench", "--io-type", "write", "--io-total", "64K", f"{PRIVATE}/{PRIVATE}-disk")
+    check_busy_image(dashboard, tenant)
+    # The details of this health check name the pool.
     cluster.nacre("osd", "pool", "set-quota", PRIVATE, "max_objects", 1)
     wait_until("the pool is full", lambda: "POOL_FULL" in cluster.health_checks())
 
