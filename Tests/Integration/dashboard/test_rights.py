@@ -85,6 +85,8 @@ def check_user_of_another_pool(tenant, routes):
 
 
 def check_busy_image(dashboard, tenant):
+    # The gateway was started before the cluster had keys.
+    dashboard.cluster.restart("nbd")
     disk = nbd.NBD()
     disk.connect_uri(dashboard.cluster.uri(f"{PRIVATE}/{PRIVATE}-disk"))
 

@@ -24,7 +24,7 @@ def schemathesis(workspace):
 
 
 @pytest.fixture
-def isolated_dashboard(schemathesis, own_cluster, workspace):
+def isolated_dashboard(own_cluster, workspace):
     """It has a network namespace with nothing but loopback, so that no generated input can reach anything else."""
     libc = ctypes.CDLL(None)
     with Path("/proc/thread-self/ns/net").open() as original:
@@ -34,6 +34,27 @@ def isolated_dashboard(schemathesis, own_cluster, workspace):
             yield Dashboard(own_cluster(1))
         finally:
             assert libc.setns(original.fileno(), CLONE_NEWNET) == 0
+
+
+def test_previews_survive_extreme_numbers(isolated_dashboard):
+    """Previews compute in the monitor's process. schemathesis rarely combines such values with names that exist."""
+    dashboard, content = isolated_dashboard, Content(isolated_dashboard)
+    numbers = (0, 2**31 - 1, 2**32, 2**63 - 1, 2**64 - 1, 10**400)
+    units = {
+        "id": [""],
+        "size": "BE",
+        "value": ["", "E"],
+        "keep": ["", "h", "y"],
+        "interval": "sw",
+        "start": ["", ":00"],
+        "keep_removed": "sw",
+        "verify": "sw",
+    }
+    for operation in operations(dashboard):
+        for name in units.keys() & operation.parameters if operation.id.endswith("_preview") else ():
+            for value in (f"{number}{unit}" for number in numbers for unit in units[name]):
+                response = operation.send(dashboard.admin, content.values(operation, "rbd") | {name: value})
+                assert response.status < 500, (operation.id, name, value)
 
 
 def description_with_examples(dashboard):
@@ -51,6 +72,7 @@ def description_with_examples(dashboard):
 
 
 def test_api_matches_its_description(schemathesis, isolated_dashboard, workspace):
+    """The order of the fixtures matters: the installation needs the network."""
     dashboard = isolated_dashboard
     (workspace / "openapi.json").write_text(json.dumps(description_with_examples(dashboard)))
     workspace.command_timeout = 1800

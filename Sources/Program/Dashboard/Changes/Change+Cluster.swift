@@ -84,7 +84,10 @@ extension Change {
     /// A warning if no PG of some pool would have a place for each copy.
     private static func shortage(without osds: [Int32], _ call: Call) async throws -> [String]? {
         var map = try await call.viewer().cluster.map()
-        for osd in osds { map.osds[OSDID(osd)]?.reweight = 0 }
+        for osd in osds.map({ OSDID($0) }) {
+            guard map.osds[osd] != nil else { throw CommandError(errno: ENOENT, "there is no \(osd)") }
+            map.osds[osd]?.reweight = 0
+        }
         let isEnough = map.poolsInOrder.allSatisfy { pool in
             map.placements(of: pool).contains { $0.up.count { $0 != .none } >= pool.size }
         }
