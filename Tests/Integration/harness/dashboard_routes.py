@@ -64,6 +64,7 @@ class Content:
             cluster.rbd("snap", "schedule", "add", "1w", "--keep", 2, "--pool", pool)
             cluster.nacre("backup", "create", image, "--to", TARGET)
             cluster.nacre("backup", "schedule", "add", "1w", "--keep", 2, "--to", TARGET, "--pool", pool)
+        cluster.rbd("mirror", "pool", "enable", PRIVATE, "image")
         self.key = perform(admin, "s3/user/create", user=PRIVATE)["result"]
 
     def values(self, operation, pool):
@@ -81,7 +82,8 @@ class Content:
             "osd": {"id": 0},
             "pool": {"name": pool, "limit": "max_bytes", "value": "1G"},
             "s3": {"user": PRIVATE, "access_key": self.key["access_key"], "confirm": PRIVATE},
-            "schedule_": {"image": name, "confirm": pool},
+            "schedule_trash": {"confirm": pool},
+            "schedule_": {"image": name},
             "snapshot_remove": {"confirm": snapshot},
             "trash": {"id": trashed, "confirm": trashed},
         }
