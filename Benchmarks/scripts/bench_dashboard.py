@@ -46,6 +46,7 @@ def measure_browser(browser: Browser, url: str) -> None:
 def enlarge(cluster: Cluster, osds: int, port: int) -> None:
     """The real OSDs get a root of their own, and keep the pool `rbd`. The others announce a port that we hold."""
     osd = cluster.nacre.extended("osd")
+    cluster.stop("nbd")
     osd("set", "nodown")
     cluster.nacre("balancer", "off")
     osd("crush", "add-bucket", "real", "root")
@@ -70,7 +71,7 @@ def main() -> None:
         get = dashboard.admin.get
         enlarge(cluster, osds, silent.getsockname()[1])
         overview, images = get("/api/overview"), get("/api/images")["total"]
-        print(f"{overview['osdmap']['num_up_osds']} OSDs, {images} images, PGs: {overview['pgmap']['pgs_by_state']}")
+        print(f"{overview['osdmap']['num_up_osds']} OSDs, {images} images, {overview['pgmap']['num_pgs']} PGs")
         measure("the first screen's routes, together", lambda: list(threads.map(get, FIRST_SCREEN)))
         for route in FIRST_SCREEN + OTHER_ROUTES:
             measure(route, partial(get, route))

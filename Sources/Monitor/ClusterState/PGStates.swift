@@ -73,10 +73,10 @@ package struct PGStates {
 
     /// The primary's report, if it is about the current acting set.
     private func report(of id: PGID, _ pg: PGTable.PG) -> PGStatistics? {
-        guard let primary = pg.placement.primary, let index = watch.reports.index(forKey: primary),
-            watch.reports.values[index].statistics.epoch >= pg.since
+        guard let primary = pg.placement.primary, let report = watch.reports[primary],
+            report.statistics.epoch >= pg.since
         else { return nil }
-        return watch.reports.values[index].pgs[id]
+        return report.pgs[id]
     }
 
     /// Uses the primary's report if there is one. Otherwise, the state follows from the map.

@@ -115,9 +115,11 @@ package struct LogView: Report, Sendable {
 
     /// A nil channel selects all.
     package init(channel: String?, level: String, filter: String, limit: Int, for viewer: Viewer) async throws {
+        let visibility = try await viewer.visibility()
+        let count = visibility.isRestricted || !filter.isEmpty ? Self.lineLimit : limit
         let all: [LogReport] = try await viewer.monitors.report(
-            "log last", ["num": "\(Self.lineLimit)", "level": level, "channel": channel ?? "*"])
-        let visibility = try await viewer.visibility(), filter = TextFilter(filter)
+            "log last", ["num": "\(count)", "level": level, "channel": channel ?? "*"])
+        let filter = TextFilter(filter)
         lines = all.filter { visibility.includes($0) && filter.matches($0.message) }.suffix(limit)
     }
 }

@@ -7,6 +7,8 @@ from harness.cluster import Cluster
 from harness.commands import Command
 from harness.processes import wait_until
 
+pytestmark = pytest.mark.soak("dashboard")
+
 
 def known(client, path, **query):
     """The answer, once no part of it is unknown. An overloaded machine may need longer than a route waits."""
