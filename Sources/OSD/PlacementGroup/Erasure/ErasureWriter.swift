@@ -78,6 +78,8 @@ final class ErasureWriter<Host: PGHost> {
                 throw overwrite.nextNeed(after: execution.fetched)
             }
             overwrite.apply(base, to: &edit)
+            // Reads of the stripes' other blocks may use the slots that become free.
+            if edit.layout.slots != old?.slots { pg.invalidateReads(of: object) }
         } else {
             try apply(changes, to: &edit, direct: execution.directBase)
         }

@@ -43,6 +43,22 @@ extension Script {
         #expect(script.answer([.read(offset: 0, length: 1 << 20)])?.outputs == [Bytes(expected)])
     }
 
+    @Test func slowReadOfAnotherBlockDoesNotUseItsFreedSlot() throws {
+        let script = Script.erasureCoded(with: "abcd", isNewest: true)
+        script.store("x", at: 2)
+        script.runFull()
+        script.holdsReads = true
+        let read = script.send(script.request([.read(offset: 2 * 4096, length: 4096)]))
+        script.drain { !script.host(0).reads.isEmpty }
+        let slow = try #require(script.host(0).reads.first)
+        script.host(0).reads = []
+        script.holdsReads = false
+        script.store("y")
+        script.host(0).reads.append(slow)
+        script.drain()
+        #expect(script.replies[read]?.outputs == [Bytes(blocks: "x")])
+    }
+
     @Test func holesStayAndTakeNoData() {
         let script = Script.erasureCoded(with: "abcd", isNewest: true)
         #expect(script.errno([.zero(offset: 2 * 4096, length: 4096)]) == 0)
