@@ -34,8 +34,13 @@ enum Interruption {
 
     private static func terminateProcess(by number: Int32) -> Never {
         signal(number, SIG_DFL)
-        kill(getpid(), number)
-        // The signal may be blocked.
+        // Dispatch blocks the signal in its workers, and in each thread that has received it. That may be all threads.
+        var signals = sigset_t()
+        sigemptyset(&signals)
+        sigaddset(&signals, number)
+        pthread_sigmask(SIG_UNBLOCK, &signals, nil)
+        raise(number)
+        // The first process of a container does not die of its own signals.
         _exit(128 + number)
     }
 }
