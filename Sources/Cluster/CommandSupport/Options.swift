@@ -11,8 +11,8 @@ package struct ClusterOptions: ParsableArguments {
         name: [.short, .customLong("mon"), .customLong("mon-host"), .customLong("mon_host")],
         help: ArgumentHelp(
             """
-            The monitors' addresses. Default: the environment variable NACRE_MON, the file that NACRE_CONF names, or \
-            \(MonitorAddresses.standard).
+            The monitors' addresses. Default: the environment variable NACRE_MON, the file that NACRE_CONF names, \
+            /etc/nacre/nacre.conf, or \(MonitorAddresses.standard).
             """,
             valueName: "host:port"))
     var mon: String?

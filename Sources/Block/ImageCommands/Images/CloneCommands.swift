@@ -24,7 +24,7 @@ extension RBDCommand {
         @Option(help: "The same as a power of two, from 12 to 25.") var order: UInt8?
         @Option(
             name: [.customLong("image-feature"), .customLong("image-features")],
-            help: "Its features, as by 'create'.")
+            help: "Its features, as for `create`.")
         var features: [String] = []
         @Option(
             help: """
@@ -37,7 +37,7 @@ extension RBDCommand {
         @Flag(help: "Let several clients write at once: leave out the feature exclusive-lock.") var imageShared = false
         @Flag(help: "Copy blocks of 4K instead of whole objects. That is faster, but Ceph's clients cannot use it.")
         var byBlocks = false
-        @Flag(help: "For scripts written for Ceph: this is always the case.") var noProgress = false
+        @Flag(help: "For scripts written for Ceph: no progress is shown anyway.") var noProgress = false
         @OptionGroup var clientOptions: ClientOptions
 
         private var images: (source: (image: ImageSpec, snapshot: Name), child: ImageSpec) {
@@ -82,7 +82,7 @@ extension RBDCommand {
             commandName: "children", abstract: "Show the clones of an image, or of a snapshot of it.")
         @OptionGroup var target: SnapshotOptionsGroup
         @Option(help: "The snapshot's number.") var snapId: UInt64?
-        @Flag(name: .shortAndLong, help: "Also those without a name.") var all = false
+        @Flag(name: .shortAndLong, help: "Also those in the trash.") var all = false
         @Flag(help: "Also the clones of clones.") var descendants = false
         @OptionGroup var clientOptions: ClientOptions
 

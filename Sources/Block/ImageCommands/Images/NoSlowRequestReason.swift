@@ -39,7 +39,7 @@ package enum NoSlowRequestReason {
     package static func reason(_ spec: ImageSpec, _ users: [(user: Watcher, hasReported: Bool)], gap: ReportingGap?)
         -> String
     {
-        guard !users.isEmpty else { return "'\(spec)' is open nowhere: who has an image open knows its requests" }
+        guard !users.isEmpty else { return "'\(spec)' is open nowhere, and only its clients record its requests" }
         func names(_ users: [(user: Watcher, hasReported: Bool)]) -> String {
             users.map { ImageSpec.displayName($0.user.name) }.joined(separator: ", ")
         }

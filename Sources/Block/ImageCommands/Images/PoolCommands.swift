@@ -35,7 +35,8 @@ extension RBDCommand {
             static let configuration = CommandConfiguration(
                 commandName: "init", abstract: "Prepare a pool for images.")
             @OptionGroup var target: PoolNameOptions
-            @Flag(help: "For scripts written for Ceph: it is always shown.") var force = false
+            @Flag(help: "For scripts written for Ceph: a pool of another application is still refused.")
+            var force = false
             @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 let pool = try target.name

@@ -23,7 +23,7 @@ struct MirrorPeerCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "create", abstract: "Print a token with which another site can mirror this pool.",
             discussion:
-                "The token has a key that may read the whole pool, so keep it secret. That key cannot change images.")
+                "The token's key can read the images of all pools, so keep it secret. It cannot change them.")
         @OptionGroup var location: PoolNameOptions
         @Option(help: "The name of this site. Default: its present name, or the cluster's id.") var siteName: String?
         @OptionGroup var clientOptions: ClientOptions

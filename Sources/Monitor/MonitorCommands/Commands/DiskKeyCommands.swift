@@ -95,7 +95,7 @@ enum DiskKeyCommands {
             "disk key rm", "Delete the key of a disk, so that nobody can read that disk again.", aliases: ["remove"],
             .change(remove))
         @Argument(help: "The disk's id, as `disk key ls` shows it.") var disk: String
-        @Flag(help: "Yes.") var yesIReallyMeanIt = false
+        @Flag(help: "Confirm that the disk can no longer be decrypted.") var yesIReallyMeanIt = false
         var arguments: [String: String] { ["id": disk].adding("yes-i-really-mean-it", if: yesIReallyMeanIt) }
     }
 

@@ -140,7 +140,7 @@ enum OSDSafety {
             "osd lost", "Declare that OSDs will never come back, and give up the data that only they have.",
             .change(markLost))
         @OptionGroup var osds: OSDSelector
-        @Flag(help: "Yes.") var yesIReallyMeanIt = false
+        @Flag(help: "Confirm that they will never come back.") var yesIReallyMeanIt = false
         var arguments: [String: String] { osds.arguments.adding("yes-i-really-mean-it", if: yesIReallyMeanIt) }
     }
 

@@ -36,7 +36,7 @@ enum PoolApplicationCommands {
             "osd pool application disable", "Remove the application of a pool.", .change(disable))
         @Argument(help: "Its name.") var name: String
         @Argument(help: "What it was for.") var application: String
-        @Flag(help: "Yes.") var yesIReallyMeanIt = false
+        @Flag(help: "Confirm that the application no longer uses it.") var yesIReallyMeanIt = false
         var arguments: [String: String] {
             ["pool": name, "app": application].adding("yes-i-really-mean-it", if: yesIReallyMeanIt)
         }

@@ -11,7 +11,7 @@ enum PoolCommands {
         @Argument(help: "Its name.") var name: String
         @Argument(
             help: ArgumentHelp(
-                "Its placement groups (64 without them), and the name of its CRUSH rule, as `ceph` takes them: PG [PGP] "
+                "Its placement groups (64 by default), and the name of its CRUSH rule, as `ceph` takes them: PG [PGP] "
                     + "[replicated] [RULE]. For an erasure-coded pool: PG [PGP] erasure [PROFILE [RULE]].",
                 valueName: "pg_num"))
         var words: [String] = []
@@ -133,8 +133,9 @@ enum PoolCommands {
         @Argument(help: "Its name; or only noautoscale, for `osd set noautoscale`.") var name: String
         @Argument(
             help: """
-                size (which sets min_size, too), min_size, pg_num, pgp_num, pg_autoscale_mode, crush_rule, application, \
-                compression_mode, compression_algorithm or compression_required_ratio.
+                size (which sets min_size, too), min_size, pg_num, pgp_num, crush_rule, application, nodelete, \
+                nosizechange, nopgchange, pg_autoscale_mode, bulk, target_size_bytes, target_size_ratio, pg_num_min, \
+                pg_num_max, compression_mode, compression_algorithm or compression_required_ratio.
                 """
         )
         var variable: String?
@@ -260,7 +261,8 @@ enum PoolCommands {
             "osd pool delete", "Delete a pool and everything in it.", aliases: ["rm"], .change(delete))
         @Argument(help: "Its name.") var name: String
         @Argument(help: "Its name again.") var again: String?
-        @Flag(name: [.long, .customLong("yes-i-really-really-mean-it-not-faking")], help: "Yes.")
+        @Flag(
+            name: [.long, .customLong("yes-i-really-really-mean-it-not-faking")], help: "Confirm the loss of its data.")
         var yesIReallyReallyMeanIt = false
         @Flag(help: "Do not check whether images in other pools need it, for example because it does not answer.")
         var withoutCheck = false

@@ -11,7 +11,7 @@ enum UpmapCommands {
             "osd pg-upmap-items", "Replace OSDs of a placement group.",
             discussion: "`nacre osd pg-upmap-items 1.2f 3 5` moves the copy of PG 1.2f from osd.3 to osd.5.",
             .change(set))
-        @Argument(help: "The group.") var pgid: String
+        @Argument(help: "The PG, such as 1.2f.") var pgid: String
         @Argument(help: "Pairs of OSDs: the one that is replaced, and its replacement.") var osds: [String]
         var arguments: [String: String] { ["pgid": pgid, "ids": osds.joined(separator: " ")] }
     }
@@ -42,7 +42,7 @@ enum UpmapCommands {
         static let entry = CommandEntry(
             "osd rm-pg-upmap-items", "Remove the upmap items of a placement group, so that CRUSH alone places it.",
             .change(remove))
-        @Argument(help: "The group.") var pgid: String
+        @Argument(help: "The PG, such as 1.2f.") var pgid: String
         var arguments: [String: String] { ["pgid": pgid] }
     }
 

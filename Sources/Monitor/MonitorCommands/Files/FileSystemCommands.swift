@@ -76,7 +76,7 @@ package enum FileSystemCommands {
         static let entry = CommandEntry(
             "fs volume rm", "Delete a file system with its pools and all files.", .change(remove))
         @Argument(help: "Its name.") var volName: String
-        @Flag(help: "Yes.") var yesIReallyMeanIt = false
+        @Flag(help: "Confirm the loss of all its files.") var yesIReallyMeanIt = false
         var arguments: [String: String] { ["vol_name": volName].adding("yes-i-really-mean-it", if: yesIReallyMeanIt) }
     }
 

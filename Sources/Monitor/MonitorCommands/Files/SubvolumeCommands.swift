@@ -56,8 +56,8 @@ enum SubvolumeCommands {
             "fs subvolumegroup pin", "Confirm that new subvolumes are spread over the active servers.", .metadataServer)
         @Argument(help: FileSystemArgument.help) var volName: String
         @Argument(help: ArgumentHelp("The group.", valueName: "group")) var groupName: String
-        @Argument(help: "distributed.") var pinType: String
-        @Argument(help: "1.") var pinSetting: String
+        @Argument(help: "Must be distributed.") var pinType: String
+        @Argument(help: "Must be 1.") var pinSetting: String
     }
 
     struct ResizeGroup: RelayedCommand {
@@ -131,7 +131,7 @@ enum SubvolumeCommands {
         static let entry = CommandEntry(
             "fs subvolume pin", "Move a subvolume that no client uses to another active server.", .metadataServer)
         @OptionGroup var subvolume: SubvolumeArguments
-        @Argument(help: "export.") var pinType: String
+        @Argument(help: "Must be export.") var pinType: String
         @Argument(help: ArgumentHelp("The rank, as `fs status` shows it.", valueName: "rank")) var pinSetting: String
         @OptionGroup var group: GroupOption
     }

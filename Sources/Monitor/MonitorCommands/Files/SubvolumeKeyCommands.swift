@@ -10,7 +10,7 @@ package enum SubvolumeKeyCommands {
     package static let authorizeCommand = ["fs", "subvolume", "authorize"]
     static let deauthorizeCommand = ["fs", "subvolume", "deauthorize"]
     static let listCommand = ["fs", "subvolume", "authorized_list"]
-    static var idHelp: ArgumentHelp { ArgumentHelp("The name of the key, without client.", valueName: "id") }
+    static var idHelp: ArgumentHelp { ArgumentHelp("The key, such as web for client.web.", valueName: "id") }
 
     private static let monitorCapability = "allow r"
 

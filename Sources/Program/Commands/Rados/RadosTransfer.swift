@@ -30,7 +30,7 @@ extension RadosCommand {
         static let configuration = CommandConfiguration(
             commandName: "purge", abstract: "Remove all objects of a pool.")
         @Argument(help: "The pool's name.") var name: Name
-        @Flag(help: "Yes.") var yesIReallyReallyMeanIt = false
+        @Flag(help: "Confirm the loss of all its objects.") var yesIReallyReallyMeanIt = false
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             try await clientOptions.withRadosAdministration(name) {
