@@ -77,9 +77,10 @@ import Wire
         #expect(dump.pgStats.map(\.state) == ["active+clean"])
     }
 
-    @Test(arguments: [["a"], ["a", "b", "c"]])
-    func unreportedPGsAreInactiveOnlyAfterAnOutage(restarted: [String]) throws {
-        let network = try three()
+    @Test(arguments: [(["a", "b", "c"], ["a"]), (["a", "b", "c"], ["a", "b", "c"]), (["b"], ["b"])])
+    func unreportedPGsAreInactiveOnlyAfterAnOutage(names: [String], restarted: [String]) throws {
+        let network = try MonitorNetwork(names)
+        try #require(network.run(atMost: 4000) { network.leader != nil } != nil)
         for number: UInt16 in 0..<3 {
             let disk = UniqueID(high: 1, low: UInt64(number)), id = OSDID(.init(number))
             let new = ["uuid": disk.description, "host": "host\(number)", "weight": "0.01"]
@@ -96,7 +97,7 @@ import Wire
         for name in restarted { try network.start(name) }
         try #require(network.run(atMost: 8000) { network.leader != nil } != nil)
         let health = try HealthReport(json: try network.command("health", at: ["b"]).output)
-        #expect((health.checks["PG_AVAILABILITY"] != nil) == (restarted.count == 3))
+        #expect((health.checks["PG_AVAILABILITY"] != nil) == (restarted == names))
     }
 
     /// A blocklisted client must not write, but the next leader's clock may show that the minute is over.

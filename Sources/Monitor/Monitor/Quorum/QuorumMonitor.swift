@@ -174,10 +174,10 @@ package final class QuorumMonitor {
         for (session, event) in clients.takeWaiting() { handleClientEvent(event, to: session) }
     }
 
-    /// True unless this monitor has been in a quorum lately. A sole monitor cannot tell an outage from its own restart.
+    /// True unless this monitor has been in a quorum lately.
     private var followsOutage: Bool {
         let idle = idleSince.map { process.nowMilliseconds - $0 } ?? 0
-        return map.monitors.count > 1 && (!hasServed || idle >= OSDTracker.reportTimeout)
+        return !hasServed || idle >= OSDTracker.reportTimeout
     }
 
     /// False while this monitor must not reply to clients. A partitioned leader might serve stale data. A failed leader
@@ -351,7 +351,8 @@ extension QuorumMonitor {
             cluster: records.value(.clusterName) ?? "\(map.cluster)", monitor: identity.name, time: wallSeconds)
         return WebhookNotifier.Observation(
             stored: webhook, origin: origin, health: outage == nil ? core?.health.latest : nil,
-            followsOutage: core?.watch.followsOutage == true,
+            // A sole monitor has reported no outage, so it has none to take back.
+            followsOutage: map.monitors.count > 1 && core?.watch.followsOutage == true,
             outage: reporter == identity.name ? outage : nil, isServing: isServing)
     }
 }
