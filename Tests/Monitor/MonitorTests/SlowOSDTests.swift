@@ -112,6 +112,7 @@ private final class ReportingCluster {
         #expect(
             try cluster.health() == "osd.1 on host1: its disk takes 100 ms for a request, others 0.5 ms. "
                 + "It is set aside, so its data lacks a copy")
+        #expect(try [DiskLine](json: cluster.world.run("disk ls").output).map(\.state) == ["up", "set-aside", "up"])
         cluster.disks = [:]
         #expect(try cluster.seconds(until: nil, of: 1) == 24)
         cluster.run(seconds: 1)

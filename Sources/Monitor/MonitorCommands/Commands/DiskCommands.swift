@@ -1,6 +1,7 @@
 import ArgumentParser
 import CRUSH
 import ClusterMap
+import ClusterState
 import Glibc
 import Wire
 
@@ -78,6 +79,10 @@ extension ClusterView {
         let state =
             if records.diskFault(of: osd) != nil {
                 "failed"
+            } else if record.slowStage == .setAside,
+                isConnected(OSDIncarnation(id: osd, incarnation: record.incarnation))
+            {
+                "set-aside"
             } else if !record.isUp {
                 "down"
             } else {

@@ -5,7 +5,7 @@ import Wire
 package struct DiskLine: Codable, Hashable, Sendable {
     package var host: String
     package var osd: Int32
-    /// `up`, `out`, `down`, `failing` if the drive predicts its failure, or `failed`.
+    /// `up`, `out`, `down`, `set-aside` as slow, `failing` if the drive predicts its failure, or `failed`.
     package var state: String
     /// The block device, or the directory if its file system has none.
     package var device: String?

@@ -38,6 +38,7 @@ export function poolTable(pools, link) {
 /** The worst problem of an OSD; null if it has none. */
 export function trouble(osd) {
   const disk = osd.disk ?? {};
+  if (disk.state === 'set-aside') return make('b.bad', 'set aside as slow');
   if (!osd.up) return make('b.bad', disk.state === 'failed' ? 'disk failed' : 'down');
   if (disk.smart_passed === false) return make('b.bad', 'expects to fail');
   if (disk.media_errors) return make('b.warn', plural(disk.media_errors, 'media error'));
