@@ -29,6 +29,36 @@ import Wire
         return session
     }
 
+    /// Runs a command of `fs subvolume`, for which the server returns `errno` and a location.
+    private func relay(_ verb: String, _ name: String, _ more: [String: String] = [:], errno: Int32 = 0) throws {
+        func lastReply(to session: SessionID) throws -> CommandReply {
+            for case (session, .commandReply(let reply)) in world.sent.reversed() { return reply }
+            throw WireError("there is no reply")
+        }
+        let client = world.open(.client, incarnation: 9000 + UInt64(world.sent.count))
+        world.ask(client, 1, "fs subvolume \(verb)", more.merging(["vol_name": "files", "sub_name": name]) { $1 })
+        let command = try #require(try MetadataBeacon.Reply(json: lastReply(to: beacon(of: 1)).output).commands.first)
+        beacon(of: 1) { $0.results = [.init(id: command.id, errno: errno, report: CephReport(["/\(name)", ""]))] }
+        #expect(try lastReply(to: client).errno == errno)
+    }
+
+    @Test func grantsEndWithTheirSubvolume() throws {
+        func paths() throws -> [String] {
+            let key = String(try world.run("auth get", ["entity": "client.web"]).output)
+            return ["/one", "/two"].filter { key.contains("path=\($0)") }
+        }
+        beacon(of: 1)
+        for name in ["one", "two"] { try relay("authorize", name, ["auth_id": "web"]) }
+        try relay("rm", "one", errno: ENOTEMPTY)
+        try relay("rm", "one", ["retain_snapshots": "true"])
+        try relay("rm", "one", ["group_name": "other"])
+        #expect(try paths() == ["/one", "/two"])
+        try relay("rm", "one")
+        #expect(try paths() == ["/two"])
+        #expect(try world.run("fs volume rm", ["vol_name": "files", "yes-i-really-mean-it": "true"]).errno == 0)
+        #expect(try world.run("auth get", ["entity": "client.web"]).errno == ENOENT)
+    }
+
     @Test func nothingIsStoredBelowLevel10() throws {
         let world = try World { $0.flags.level = FormatLevel(rawValue: 9) }
         let (count, pools) = (world.core.records.count, world.map.pools.count)

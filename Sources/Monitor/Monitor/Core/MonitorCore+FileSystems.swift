@@ -171,7 +171,7 @@ extension MonitorCore {
         guard result.errno == 0, FileSystemCommands.preparedCommands.contains(waiting.request.words) else {
             return respond(waiting, errno: result.errno, result.message, output: result.report?.json() ?? .empty)
         }
-        // The server has only looked up the paths and their namespaces.
+        // The server has done its part, and the monitors keep the keys.
         waiting.request.input = Bytes(result.report?.json ?? "")
         submitChange(waiting.request, from: waiting.session)
     }

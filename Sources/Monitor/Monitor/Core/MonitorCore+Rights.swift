@@ -31,7 +31,7 @@ extension MonitorCore {
         {
             rights.insert(.execute)
         }
-        if (FileSystemCommands.preparedCommands + [MetadataBeacon.words, MetadataBeacon.callCommand]).contains(
+        if (FileSystemCommands.keyCommands + [MetadataBeacon.words, MetadataBeacon.callCommand]).contains(
             request.words)
         {
             rights.insert(.execute)

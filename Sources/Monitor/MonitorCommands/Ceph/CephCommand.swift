@@ -113,7 +113,7 @@ package struct CephCommand {
     /// file system keys.
     package static func isForManager(_ json: String) -> Bool {
         let words = words(of: json).split(separator: " ").map(String.init)
-        if words == SubvolumeKeyCommands.listCommand { return true }
+        if words == SubvolumeKeyCommands.listCommand || words == SubvolumeKeyCommands.removeCommand { return true }
         if words == SubvolumeKeyCommands.authorizeCommand || words == SubvolumeKeyCommands.deauthorizeCommand {
             return (try? parseJSON(of: json))?.values["allow_existing_id"] == nil
         }

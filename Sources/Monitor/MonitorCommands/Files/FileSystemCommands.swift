@@ -88,6 +88,7 @@ package enum FileSystemCommands {
             throw CommandFailure(EPERM, "this DESTROYS all files in '\(name)': add --yes-i-really-mean-it")
         }
         draft.setRecord(MonitorRecords.fileSystemKey(name), to: nil)
+        SubvolumeKeyCommands.revokeGrants(&draft) { $0.text.utf8.starts(with: "\(name)/".utf8) }
         for role in FileSystemPool.Role.allCases {
             let pool = FileSystemPool(of: name, role).name.text
             _ = try PoolCommands.delete(
@@ -134,10 +135,12 @@ package enum FileSystemCommands {
     // MARK: Keys
 
     package static let authorizeCommand = ["fs", "authorize"]
-    /// The commands that go to a metadata server first. Its reply becomes their input.
-    package static let preparedCommands = [
+    /// The commands that show keys, or their names.
+    package static let keyCommands = [
         authorizeCommand, SubvolumeKeyCommands.authorizeCommand, SubvolumeKeyCommands.listCommand,
     ]
+    /// The commands that go to a metadata server first. Its reply becomes their input.
+    package static let preparedCommands = keyCommands + [SubvolumeKeyCommands.removeCommand]
 
     struct Authorize: ClusterCommand {
         typealias Reply = [EntityReport]

@@ -158,7 +158,8 @@ enum SubvolumeCommands {
     }
 
     struct Remove: RelayedCommand {
-        static let entry = CommandEntry("fs subvolume rm", "Delete a subvolume with all its files.", .metadataServer)
+        static let entry = CommandEntry(
+            "fs subvolume rm", "Delete a subvolume with all its files.", .change(SubvolumeKeyCommands.finishRemoval))
         @OptionGroup var subvolume: SubvolumeArguments
         @OptionGroup var group: GroupOption
         @Flag(help: "Succeed if it does not exist.") var force = false

@@ -10,6 +10,7 @@ package enum SubvolumeKeyCommands {
     package static let authorizeCommand = ["fs", "subvolume", "authorize"]
     static let deauthorizeCommand = ["fs", "subvolume", "deauthorize"]
     static let listCommand = ["fs", "subvolume", "authorized_list"]
+    static let removeCommand = ["fs", "subvolume", "rm"]
     static var idHelp: ArgumentHelp { ArgumentHelp("The name of the key, without client.", valueName: "id") }
 
     private static let monitorCapability = "allow r"
@@ -87,22 +88,46 @@ package enum SubvolumeKeyCommands {
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let (name, subvolume) = (try entity(arguments), try subvolume(arguments, draft.records))
-        guard var key = draft.records.subvolumeKey(name), var entry = draft.records.entity(name),
-            let grant = key.grants.first(where: { $0.subvolume == subvolume })
-        else {
+        let names = draft.records.entity(name)?.capabilities["mds"]
+        guard revokeGrant(subvolume, of: name, &draft) else {
             // Manila looks for the text "doesn't exist".
             throw CommandFailure(ENOENT, "a grant of \(name) for this subvolume doesn't exist")
         }
-        let isRemoved = key.isOwned && key.grants.count == 1 && hasOnlyGrants(of: key, entry)
-        let names = entry.capabilities["mds"]
-        removeGrant(grant.subvolume, from: &key, &entry)
-        draft.setSubvolumeKey(name, to: key.grants.isEmpty ? nil : key)
-        if isRemoved { draft.remove(name) } else { draft.set(entry) }
         var result = CommandResult(CephReport(JSONText(json: ""), text: ""))
-        if names == entry.capabilities["mds"] {
+        if names == draft.records.entity(name)?.capabilities["mds"] {
             result.message = "the rights of \(name) were changed by hand: check them"
         }
         return result
+    }
+
+    /// Ends the grants of a subvolume that a metadata server has removed, because the next one of that name gets the same
+    /// path. With retained snapshots they stay, for a restore in place.
+    static func finishRemoval(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let removed = try subvolume(arguments, draft.records)
+        if !arguments.flag("retain_snapshots") { revokeGrants(&draft) { $0 == removed } }
+        return CommandResult("")
+    }
+
+    static func revokeGrants(_ draft: inout MapDraft, where isRemoved: (_ subvolume: Name) -> Bool) {
+        for key in draft.records.subvolumeKeys {
+            guard let name = EntityName("client.\(key.id)") else { continue }
+            for grant in key.grants where isRemoved(grant.subvolume) { revokeGrant(grant.subvolume, of: name, &draft) }
+        }
+    }
+
+    /// Also removes a key that was created only for its grants, with the last one. False if there is no such grant.
+    @discardableResult
+    private static func revokeGrant(_ subvolume: Name, of name: EntityName, _ draft: inout MapDraft) -> Bool {
+        guard var key = draft.records.subvolumeKey(name), var entry = draft.records.entity(name),
+            key.grants.contains(where: { $0.subvolume == subvolume })
+        else { return false }
+        let isRemoved = key.isOwned && key.grants.count == 1 && hasOnlyGrants(of: key, entry)
+        removeGrant(subvolume, from: &key, &entry)
+        draft.setSubvolumeKey(name, to: key.grants.isEmpty ? nil : key)
+        if isRemoved { draft.remove(name) } else { draft.set(entry) }
+        return true
     }
 
     struct List: RelayedCommand {
