@@ -18,6 +18,8 @@ from harness.hosts import Hosts  # noqa: E402
 from harness.mounts import isolate_mounts  # noqa: E402
 from harness.workspace import NACRE, SEED, Workspace  # noqa: E402
 
+pytest_plugins = ["harness.hard_timeout"]
+
 FAILED = pytest.StashKey[bool]()
 pool_numbers = itertools.count()
 
