@@ -1,0 +1,1 @@
+"""Paced clients of every protocol, which compare all that they read with a model, and outlive errors."""
