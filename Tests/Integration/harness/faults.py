@@ -11,8 +11,9 @@ from .workspace import Workspace
 class SlowDisk:
     """The disk of the OSD that gets `env`, of Nacre or of Ceph. `slow_disk.c` describes the models."""
 
-    def __init__(self, workspace: Workspace, osd: int) -> None:
-        library, self._link = workspace / "slow_disk.so", workspace / f"disk-model.{osd}"
+    def __init__(self, workspace: Workspace, osd: int, directory: Path | None = None) -> None:
+        directory = directory or workspace.path
+        library, self._link = directory / "slow_disk.so", directory / f"disk-model.{osd}"
         if not library.exists():
             Command(workspace, "gcc")("-O2", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("slow_disk.c"))
         self.env = {"LD_PRELOAD": library, "SLOW_DISK": self._link, "NACRE_NO_IO_URING": 1}

@@ -1,0 +1,72 @@
+"""The memory, descriptors and threads of daemons."""
+
+import collections
+import contextlib
+import os
+import re
+import time
+from pathlib import Path
+from typing import NamedTuple
+
+from ..commands import Command
+
+
+class Usage(NamedTuple):
+    heap_kib: int
+    resident_kib: int
+    descriptors: int
+    threads: int
+
+
+# By how much two equal periods may differ.
+NOISE = Usage(heap_kib=1024, resident_kib=16384, descriptors=0, threads=0)
+# One daemon of such a kind leads or works, and faults move that role to another one.
+TAKING_TURNS = ("mon", "mds", "backup", "mirror")
+
+
+def build_heap_probe(workspace):
+    library = workspace / "heap_probe.so"
+    Command(workspace, "gcc")("-O2", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("heap_probe.c"))
+    return library
+
+
+def measure(pid):
+    """None while the process starts, or if one of its threads has just ended."""
+    process = Path(f"/proc/{pid}")
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        names = [(task / "comm").read_text() for task in (process / "task").iterdir()]
+        heap = re.search(r"heap (\d+)", "".join(names))
+        resident = re.search(r"RssAnon:\s*(\d+)", (process / "status").read_text())
+        # The kernel starts and ends the workers of io_uring.
+        threads = sum(not name.startswith("iou-") for name in names)
+        return heap and resident and Usage(int(heap[1]), int(resident[1]), len(os.listdir(process / "fd")), threads)
+
+
+class Resources:
+    """`daemons` returns the pids by host and kind. The log `resources.tsv` has all samples."""
+
+    def __init__(self, workspace, daemons):
+        self.daemons, self.log = daemons, workspace.logs / "resources.tsv"
+        self.samples = collections.defaultdict(list)
+
+    def sample(self):
+        with self.log.open("a") as log:
+            for daemon, pid in self.daemons().items():
+                if usage := measure(pid):
+                    self.samples[daemon].append((time.time(), usage))
+                    print(time.strftime("%T"), *daemon, pid, *usage, sep="\t", file=log)
+
+    def floors(self, since):
+        """The least that each daemon has used. Work in progress does not raise that, but a leak does."""
+        recent = {daemon: [usage for at, usage in self.samples[daemon] if at >= since] for daemon in self.daemons()}
+        return {daemon: Usage(*map(min, zip(*usages, strict=True))) for daemon, usages in recent.items()}
+
+
+def growth(before, after):
+    """Compares two results of `floors`. Yields the daemon, the resource and both amounts."""
+    for host, kind in before:
+        peers = [each for each in before if each[1] == kind] if kind in TAKING_TURNS else [(host, kind)]
+        for index, resource in enumerate(Usage._fields):
+            old, new = max(before[each][index] for each in peers), after[host, kind][index]
+            if new > old + NOISE[index]:
+                yield f"{kind} on {host}", resource, old, new
