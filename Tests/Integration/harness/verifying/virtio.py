@@ -1,5 +1,6 @@
 """A connection of `DiskClient` over vhost-user: a front end, and a driver with one request in its queue."""
 
+import fcntl
 import mmap
 import os
 import select
@@ -22,8 +23,9 @@ DESCRIPTORS, AVAILABLE, USED, HEADER, STATUS, DATA = range(0, 6 * 4096, 4096)
 class VhostUser:
     def __init__(self, path):
         self.socket, self.count = FrontEnd(path), 0
-        self.file, self.kick, self.call = os.memfd_create("guest"), os.eventfd(0), os.eventfd(0)
+        self.file, self.kick, self.call = os.memfd_create("guest", os.MFD_ALLOW_SEALING), os.eventfd(0), os.eventfd(0)
         os.ftruncate(self.file, DATA + CHUNK)
+        fcntl.fcntl(self.file, fcntl.F_ADD_SEALS, fcntl.F_SEAL_SHRINK)
         self.memory = mmap.mmap(self.file, 0)
         self._send(SET_OWNER)
         self._send(SET_FEATURES, VERSION_1 | HAS_WRITE_ZEROES)
