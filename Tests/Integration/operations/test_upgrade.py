@@ -169,6 +169,8 @@ def test_stored_cluster_of_an_earlier_release_is_upgraded_while_a_client_writes(
     host.up()
     machine.finish()
     compare = (TOP / "Tests/System/releases/images.py", "compare", f"nbd://{host.gateway}", "expected.json")
+    # It hashes almost 2 GiB.
+    workspace.command_timeout = 360
     assert Command(workspace, sys.executable)(*compare) == ""
     host.process.stop()
 
