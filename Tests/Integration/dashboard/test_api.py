@@ -7,26 +7,10 @@ import shlex
 from pathlib import Path
 
 import pytest
+from harness.dashboard import attempt, change, ended
 from harness.processes import wait_until
 
 soak = pytest.mark.soak("dashboard")
-
-
-def ended(client, job):
-    wait_until("the job ends", lambda: client.get("/api/job", id=job["id"], wait=5)["state"] != "running")
-    return client.get("/api/job", id=job["id"])
-
-
-def attempt(client, route, /, **fields):
-    """Returns the ended job, or the refusal. Each has `error` if the change has failed."""
-    response = client.request("POST", f"/api/{route}", fields)
-    return ended(client, response.json) if response.status == 202 else response.json
-
-
-def change(client, route, /, **fields):
-    job = attempt(client, route, **fields)
-    assert job.get("state") == "done", job
-    return job
 
 
 def outcomes(cluster, command):

@@ -55,11 +55,34 @@ class Client:
         assert response.status == 200, response.body
         return response.json
 
+    def is_served(self):
+        try:
+            return self.request("GET", "/").status == 200
+        except OSError:
+            return False
+
     def session_status(self, **headers):
         return self.request("GET", "/api/session", headers=headers).status
 
     def attempt_login(self, name, password=PASSWORD):
         return self.request("POST", "/api/session", {"name": name, "password": password})
+
+
+def ended(client, job):
+    wait_until("the job ends", lambda: client.get("/api/job", id=job["id"], wait=5)["state"] != "running")
+    return client.get("/api/job", id=job["id"])
+
+
+def attempt(client, route, /, **fields):
+    """Returns the ended job, or the refusal. Each has `error` if the change has failed."""
+    response = client.request("POST", f"/api/{route}", fields)
+    return ended(client, response.json) if response.status == 202 else response.json
+
+
+def change(client, route, /, **fields):
+    job = attempt(client, route, **fields)
+    assert job.get("state") == "done", job
+    return job
 
 
 class Dashboard:
@@ -117,10 +140,7 @@ class Dashboard:
         return self.login(name)
 
     def is_listening(self):
-        try:
-            return self.anonymous.request("GET", "/").status == 200
-        except OSError:
-            return False
+        return self.anonymous.is_served()
 
     def login(self, name, password=PASSWORD):
         """Also waits for a monitor that has just started."""
