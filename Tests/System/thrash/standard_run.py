@@ -50,9 +50,6 @@ class StandardRun(Run):
         if args.convert:
             Command(workspace, "tar")("-C", cluster.path, "-xf", EARLIER_RELEASE)
         cluster.start()
-        if args.convert:
-            # The cluster reaches the level of the new format after two delays.
-            cluster.nacre("config", "set", "mon", "mon_level_delay", int(args.seconds / 8))
         if args.erasure:
             cluster.replace_pool("coded", 32, args.erasure)
         if args.compression:
@@ -64,12 +61,35 @@ class StandardRun(Run):
         self.thrasher = Thrasher(cluster, self.fio, self.model, self.rng, self.log, args.erasure)
         self.log(f"{len(cluster.all_osds)} OSDs, fio with {FIO_JOBS} jobs, and the model client")
 
-    def _thrash(self) -> None:
-        end = time.monotonic() + self.args.seconds
+    def _inject_faults(self, seconds: float) -> None:
+        end = time.monotonic() + seconds
         while time.monotonic() < end:
             self.thrasher.run_timers(self.rng.choice((0, 0.2, 1, 2, 4)))
             if time.monotonic() < end:
                 self.thrasher.inject_one_of(self.args.only)
+
+    def _convert_under_faults(self) -> None:
+        """The level rises only while all OSDs are up, so the faults pause until a store begins to convert."""
+
+        def has_begun() -> bool:
+            self.check_processes()
+            return self._converted_stores() > 0
+
+        self._inject_faults(self.args.seconds / 4)
+        self.thrasher.undo_all()
+        assert not has_begun(), "a store was converted before the level was raised"
+        self.cluster.nacre("config", "set", "mon", "mon_level_delay", 0)
+        wait_strictly("a store begins to convert", has_begun, 120)
+        self.log(f"{self._converted_stores()} stores have begun to convert")
+        if "storm" in self.args.only:
+            self.thrasher.inject("storm")
+        self._inject_faults(self.args.seconds * 3 / 4)
+
+    def _thrash(self) -> None:
+        if self.args.convert:
+            self._convert_under_faults()
+        else:
+            self._inject_faults(self.args.seconds)
         if self.args.erasure and "wipe" in self.args.only and "wipe" not in self.thrasher.counts:
             self.thrasher.inject("wipe")
         self.thrasher.undo_all()
@@ -92,17 +112,15 @@ class StandardRun(Run):
     def _is_healthy(self) -> bool:
         return bool(self.cluster.nacre.json("health")["status"] == "HEALTH_OK")
 
+    def _converted_stores(self) -> int:
+        return sum(store_format(osd) == CONVERTED_FORMAT for osd in self.cluster.all_osds)
+
     def _wait_for_conversion(self) -> None:
-        def converted() -> int:
-            return sum(store_format(osd) == CONVERTED_FORMAT for osd in self.cluster.all_osds)
-
         def is_complete() -> bool:
-            return converted() == OSDS and "converting" not in self.cluster.nacre.json("versions")
+            return self._converted_stores() == OSDS and "converting" not in self.cluster.nacre.json("versions")
 
-        during_faults = converted()
-        assert during_faults, "no store was converted during the faults: give more --seconds"
         wait_strictly("all stores are converted", is_complete, 120)
-        self.log(f"{during_faults} stores had the new format when the faults ended, and now all have it")
+        self.log("all stores have the new format")
 
     def _read_every_copy(self) -> None:
         """Each OSD in turn becomes the primary of all its PGs, and the clients verify their data."""
