@@ -133,6 +133,13 @@ import Wire
         #expect(try !record().isIn)
     }
 
+    @Test func stopIsRefusedUntilPGsAreActive() throws {
+        let world = try World()
+        for osd in try world.threeUp() { world.receive(osd.leading(world.map, .peering), from: osd.session) }
+        let refusal = try world.command(world.open(.client), 1, "osd ok-to-stop", ["ids": "0"])
+        #expect(refusal.errno == 16 && refusal.message.hasSuffix(": wait until it is active"), "\(refusal.message)")
+    }
+
     @Test func unsafeStopDestroyAndLostAreRefused() throws {
         let world = try World()
         let osds = try world.threeUp()

@@ -51,10 +51,11 @@ enum OSDSafety {
             return busy(" and would have \(shards) shards, it needs \(pool.minSize)")
         }
         let left = placement.actingCopies.count { !osds.contains($0) }
-        guard reported.contains(.active), left >= pool.minCopies else {
+        guard left >= pool.minCopies else {
             let parts = pool.erasure == nil ? "OSDs" : "copies of its recent writes"
             return busy(" and would have \(left) \(parts), it needs \(pool.minCopies)")
         }
+        guard reported.contains(.active) else { return busy(": wait until it is active") }
         guard reported.isDisjoint(with: [.recovering, .recoveryUnfound]), !state.mayLackShards else {
             return busy(": wait until nothing is missing")
         }
