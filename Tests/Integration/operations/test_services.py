@@ -315,6 +315,8 @@ def test_health_of_a_disk_reaches_the_list_and_the_checks(systems):
     smartctl = first.root / "usr/local/sbin/smartctl"
     smartctl.write_text(f"#!/bin/sh\necho '{json.dumps(SMART)}'\nexit 8\n")
     smartctl.chmod(0o755)
+    # Its first check may be over, and the next comes after ten minutes.
+    first.systemctl("try-restart", "nacre-disk-check.timer")
     wait_until("the timer has checked the disk", lambda: "Example NVMe" in second.nacre("disk", "ls", "host1"))
     assert second.disks()[0].items() >= {"state": "failing", "wear_percent": 93, "media_errors": 2}.items()
     checks = second.nacre.json("health", "detail")["checks"]
