@@ -51,10 +51,11 @@ enum OSDSafety {
             return busy(" and would have \(shards) shards, it needs \(pool.minSize)")
         }
         let left = placement.actingCopies.count { !osds.contains($0) }
-        guard reported.contains(.active), left >= pool.minCopies else {
+        guard left >= pool.minCopies else {
             let parts = pool.erasure == nil ? "OSDs" : "copies of its recent writes"
             return busy(" and would have \(left) \(parts), it needs \(pool.minCopies)")
         }
+        guard reported.contains(.active) else { return busy(": wait until it is active") }
         guard reported.isDisjoint(with: [.recovering, .recoveryUnfound]), !state.mayLackShards else {
             return busy(": wait until nothing is missing")
         }
@@ -140,7 +141,7 @@ enum OSDSafety {
             "osd lost", "Declare that OSDs will never come back, and give up the data that only they have.",
             .change(markLost))
         @OptionGroup var osds: OSDSelector
-        @Flag(help: "Yes.") var yesIReallyMeanIt = false
+        @Flag(help: "Confirm that they will never come back.") var yesIReallyMeanIt = false
         var arguments: [String: String] { osds.arguments.adding("yes-i-really-mean-it", if: yesIReallyMeanIt) }
     }
 
