@@ -47,6 +47,31 @@ import NBDGateway
         }
     }
 
+    @Test func commandAfterShutdownFails() async throws {
+        try await withCluster { _, cluster in
+            await cluster.shutdown()
+            await #expect(throws: RADOSError.self) { _ = try await cluster.command(["status"]) }
+        }
+    }
+
+    @Test func timersDoNotKeepAClosedConnectionInMemory() async throws {
+        final class Sentinel: Sendable {
+            let freed: AsyncStream<Void>.Continuation
+            init(_ freed: AsyncStream<Void>.Continuation) { self.freed = freed }
+            deinit { freed.finish() }
+        }
+        let (life, freed) = AsyncStream.makeStream(of: Void.self)
+        try await withMonitor { _, _, monitor in
+            let sentinel = Sentinel(freed)
+            let cluster = try await Cluster.connect(
+                monitors: [monitor], name: "test@host:2", keyAgain: { withExtendedLifetime(sentinel) { nil } },
+                on: MultiThreadedEventLoopGroup.singleton.next())
+            _ = try await cluster.command(["status"], timeout: .seconds(3600))
+            await cluster.shutdown()
+        }
+        for await _ in life {}
+    }
+
     @Test func openImageIsWatchedSharedAndSurvivesMapChanges() async throws {
         try await withCluster { daemon, cluster in
             let images = Images(pool: try await cluster.pool(named: "rbd"))

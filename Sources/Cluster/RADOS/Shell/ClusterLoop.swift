@@ -64,6 +64,9 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     /// True once a connection has timed out. From then on, even a client without subscribers needs its settings.
     private var hasTimedOut = false
     private var isRetryScheduled = false
+    /// The pending timers of the monitor client. Each keeps this object alive, and that of the tickets runs for long.
+    private var timers: [UInt64: Scheduled<Void>] = [:]
+    private var nextTimerID: UInt64 = 0
     private var ages = RequestAges()
     private var failures = RecentFailures()
     private var isStopped = false
@@ -72,6 +75,8 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     /// True once the refusal by all monitors has been logged.
     private var hasLoggedRefusal = false
     private let reloadedKey: (@Sendable () -> Keyring.Entry?)?
+
+    private static let closed = RADOSError(errno: Errno.timedOut, "the connection to the cluster was closed")
 
     init(
         monitors endpoints: [Endpoint], name: String, key: Keyring.Entry? = nil,
@@ -104,12 +109,13 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         guard !isStopped else { return loop.makeSucceededVoidFuture() }
         isStopped = true
         monitors.stop()
-        let error = RADOSError(errno: Errno.timedOut, "the connection to the cluster was closed")
-        for promise in promises.values { promise.fail(error) }
-        for promise in commands.values { promise.fail(error) }
+        for timer in timers.values { timer.cancel() }
+        timers = [:]
+        for promise in promises.values { promise.fail(Self.closed) }
+        for promise in commands.values { promise.fail(Self.closed) }
         promises = [:]
         commands = [:]
-        firstMap?.fail(error)
+        firstMap?.fail(Self.closed)
         firstMap = nil
         receivers = [nil]
         listeners = [:]
@@ -148,10 +154,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     func perform(
         seconds: Int64 = ClientLimits.administrativeSeconds, _ submit: (RequestToken) -> Void
     ) -> EventLoopFuture<OperationReply> {
-        guard !isStopped else {
-            return loop.makeFailedFuture(
-                RADOSError(errno: Errno.timedOut, "the connection to the cluster was closed"))
-        }
+        guard !isStopped else { return loop.makeFailedFuture(Self.closed) }
         let promise = loop.makePromise(of: OperationReply.self)
         let number = nextPromiseID
         nextPromiseID += 1
@@ -173,6 +176,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     func sendCommand(
         words: [String], arguments: [String: String], input: Bytes, timeoutMilliseconds: Int?
     ) -> EventLoopFuture<CommandReply> {
+        guard !isStopped else { return loop.makeFailedFuture(Self.closed) }
         let promise = loop.makePromise(of: CommandReply.self)
         let number = monitors.command(
             words: words, arguments: arguments, input: input, timeoutMilliseconds: timeoutMilliseconds)
@@ -351,8 +355,11 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     func send(_ message: MonitorMessage, to session: SessionID) { messenger.send(.monitor(message), to: session) }
 
     func setTimer(_ timer: MonitorClientTimer, milliseconds: Int) {
-        loop.assumeIsolated().scheduleTask(in: .milliseconds(Int64(milliseconds))) { [self] in
-            if !isStopped { monitors.timerFired(timer) }
+        guard !isStopped else { return }
+        let id = nextTimerID
+        nextTimerID += 1
+        timers[id] = loop.assumeIsolated().scheduleTask(in: .milliseconds(Int64(milliseconds))) { [self] in
+            if timers.removeValue(forKey: id) != nil { monitors.timerFired(timer) }
         }
     }
 
