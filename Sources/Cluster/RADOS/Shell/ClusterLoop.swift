@@ -47,8 +47,8 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     private var sessions: ContiguousArray<OSDSession?> = []
     /// The OSD at the other end of a session, by the session's slot.
     private var osds: ContiguousArray<OSDID?> = []
-    /// Indexed by `RequestToken.owner`. Owner 0 stands for `promises`.
-    private var receivers: ContiguousArray<(any ReplyReceiver)?> = [nil]
+    /// Owner 0 stands for `promises`.
+    private var receivers = ReceiverTable<any ReplyReceiver>()
     private var promises: [UInt64: EventLoopPromise<OperationReply>] = [:]
     /// The handlers of watches, by cookie.
     private var listeners: [UInt64: (WatchUpdate) -> Void] = [:]
@@ -117,7 +117,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         commands = [:]
         firstMap?.fail(Self.closed)
         firstMap = nil
-        receivers = [nil]
+        receivers = ReceiverTable()
         listeners = [:]
         subscribers = []
         return messenger.shutdown()
@@ -141,14 +141,9 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
 
     // MARK: Requests
 
-    func addReceiver(_ receiver: any ReplyReceiver) -> UInt32 {
-        receivers.append(receiver)
-        return UInt32(receivers.count - 1)
-    }
+    func addReceiver(_ receiver: any ReplyReceiver) -> UInt32 { receivers.add(receiver) }
 
-    func removeReceiver(_ owner: UInt32) {
-        if Int(owner) < receivers.count { receivers[Int(owner)] = nil }
-    }
+    func removeReceiver(_ owner: UInt32) { receivers.remove(owner) }
 
     /// Submits a request whose reply is awaited; fails with `RADOSError` when none arrives within the time limit.
     func perform(
@@ -225,8 +220,8 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         }
         if token.owner == 0 {
             promises.removeValue(forKey: token.value)?.succeed(reply)
-        } else if Int(token.owner) < receivers.count {
-            receivers[Int(token.owner)]?.received(reply, token: token.value)
+        } else {
+            receivers[token.owner]?.received(reply, token: token.value)
         }
     }
 
