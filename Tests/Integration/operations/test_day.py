@@ -48,9 +48,10 @@ class Day:
         self.work.start()
         self.findings.repeat(self.work.check, 1)
         self.findings.repeat(self.resources.sample, 5)
-        self.findings.repeat(self.visitors.visit_next, 10)
+        # Between two visits, a dashboard closes its idle connection.
+        self.findings.repeat(self.visitors.visit_next, 20)
         self._check_services(since=0)
-        self.findings.repeat(self.watch.check, 2)
+        self.findings.repeat(self.watch.check, 3)
         self.findings.repeat(self.copies.check_next, 10)
 
     def run_half(self, faults, seconds):
@@ -146,8 +147,8 @@ def test_one_day(workspace, package, pytestconfig):
     dice = random.Random(seed)
     deployment = Deployment(workspace, package, dice)
     kinds = [each for each in all_faults(deployment) if str(each) not in pytestconfig.getoption("leave_out").split(",")]
-    dice.shuffle(kinds)
     faults = list(itertools.islice(itertools.cycle(kinds), max(len(kinds), half // PERIOD - 1)))
+    dice.shuffle(faults)
     with deployment.client_host.entered():
         day = Day(deployment, seed)
         day.begin()

@@ -118,11 +118,11 @@ class NearlyFull(Fault):
     def present(self):
         rbd, images, data = self.deployment.rbd, [], random_bytes(16 * MIB, "bulk")
         source = self.deployment.upload("bulk", data)
-        while (percent := max(osd["utilization"] for osd in self.deployment.nacre.json("osd", "df")["nodes"])) < 88:
+        while (percent := max(osd["utilization"] for osd in self.deployment.nacre.json("osd", "df")["nodes"])) < 87:
             images.append(f"rbd/bulk-{len(images)}")
             rbd("import", "--no-progress", "--object-size", "1M", source, images[-1])
             # The reports lag, and no OSD shall become full.
-            time.sleep(REPORT_INTERVAL if percent > 75 else 0.5)
+            time.sleep(REPORT_INTERVAL if percent > 78 else 0)
         yield
         is_intact = rbd("export", "--no-progress", images[-1], "-", text=False) == data
         for image in images:

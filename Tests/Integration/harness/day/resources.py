@@ -31,7 +31,7 @@ def build_heap_probe(workspace):
 
 
 def measure(pid):
-    """None while the process starts, or if one of its threads has just ended."""
+    """None while the process starts, or if a thread or a descriptor has just gone."""
     process = Path(f"/proc/{pid}")
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
         names = [(task / "comm").read_text() for task in (process / "task").iterdir()]
@@ -39,7 +39,9 @@ def measure(pid):
         resident = re.search(r"RssAnon:\s*(\d+)", (process / "status").read_text())
         # The kernel starts and ends the workers of io_uring.
         threads = sum(not name.startswith("iou-") for name in names)
-        return heap and resident and Usage(int(heap[1]), int(resident[1]), len(os.listdir(process / "fd")), threads)
+        # RocksDB keeps its tables open, and their number rises and falls with compactions.
+        descriptors = sum(not os.readlink(file).endswith(".sst") for file in (process / "fd").iterdir())
+        return heap and resident and Usage(int(heap[1]), int(resident[1]), descriptors, threads)
 
 
 class Resources:
