@@ -43,7 +43,7 @@ struct Harness {
     /// Whether checkpoints take so long that the journal fills.
     var hasSlowKeys = false
     /// The settings that each opened store gets.
-    private var compression: (policies: [PoolID: CompressionPolicy], delay: Int)?
+    var compression: (policies: [PoolID: CompressionPolicy], delay: Int)?
 
     private struct PendingRead {
         var object: ObjectID

@@ -224,8 +224,11 @@ extension Harness {
     func savingsAreTheDifferenceToAPlainStore(blocks: Int, isCompressible: Bool) throws {
         var harness = try store(delay: 100)
         func expectPlain(units: Int) throws {
+            // The extents that a rewrite frees count as used for a while. Without policies, none begins.
+            harness.compression = nil
             try harness.crash()
             #expect(harness.store.usage.used - harness.saved.storedBytes + harness.saved.plainBytes == units * unit)
+            harness.compress(CompressionPolicy(), delay: 100)
             try harness.verify()
         }
         harness.workload.isCompressible = isCompressible
