@@ -5,6 +5,9 @@
 # shellcheck disable=SC2034  # used by the scripts that source this
 proxmox_commit=0c56bad8b2a7d69e5ce2c243651fe830d6caa936
 
+# shellcheck disable=SC2034  # used by cluster.sh and hosts.sh
+osd_options=("${small_journal[@]}")
+
 # not_run REASON: the tests are not available. tools/test records this apart from passes and failures.
 not_run() {
   printf 'NOT RUN: %s\n' "$*" >&2
