@@ -49,7 +49,8 @@ class Deployment:
             self._configure(system, probe)
         self._start_cluster()
         for host, options in (remote, ("--s3-listen", f"{remote.address}:7480")), (self.witness, ("--osds", 0)):
-            host.run = host.run.extended("env", f"LD_PRELOAD={probe}")
+            # Like a service, it has a session of its own. So it does not share its processor time with the test.
+            host.run = host.run.extended("setsid", "env", f"LD_PRELOAD={probe}")
             host.up("--mon-listen", host.address, "--busy-poll", 0, "--allow-remote", *options)
         for setting in SETTINGS:
             self.remote.nacre("config", "set", *setting)
