@@ -83,6 +83,19 @@ import Wire
         #expect(osd.slowPeers.isEmpty)
     }
 
+    @Test func peerIsNotSlowAfterAnOutage() throws {
+        let (osd, epoch) = try withFullMember()
+        osd.tick()
+        let start = osd.nowMilliseconds
+        for _ in 0..<150 { osd.tick() }
+        for stamp in stride(from: start, to: osd.nowMilliseconds, by: 1000) {
+            osd.receive(Heartbeat(isReply: true, stamp: stamp, epoch: epoch, lease: 5000), from: member)
+        }
+        #expect(osd.slowPeers.isEmpty)
+        for _ in 0..<30 { answer(osd, after: 6, under: epoch) }
+        #expect(osd.slowPeers == [member])
+    }
+
     @Test(arguments: [false, true])
     func stalledOSDDoesNotReportPeersAsSlow(ticksFirst: Bool) throws {
         let (osd, epoch) = try withFullMember()

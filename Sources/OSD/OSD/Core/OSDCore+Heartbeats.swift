@@ -20,6 +20,12 @@ struct HeartbeatTable {
         /// A lease that the peer granted under a map that this OSD does not have yet.
         var laterLease: (end: UInt64, epoch: Epoch)?
 
+        /// After an outage, the heartbeats that have waited for its end say nothing about the peer's speed.
+        mutating func recordReply(now: UInt64, timeout: UInt64) {
+            if now - lastHeard >= timeout { delay.skip(until: now) }
+            (lastHeard, hasAnswered) = (now, true)
+        }
+
         /// Records the lease in a reply. It counts from when the request was sent, and is shortened a little to allow
         /// for clock drift.
         mutating func recordLease(in reply: Heartbeat, under epoch: Epoch, now: UInt64) {
@@ -164,8 +170,7 @@ extension OSDCore {
         guard var peer = heartbeats.peers[osd], heartbeat.stamp <= now,
             sessions.isOutgoing(session, to: osd, peer.incarnation)
         else { return }
-        peer.lastHeard = now
-        peer.hasAnswered = true
+        peer.recordReply(now: now, timeout: environment.times.heartbeatTimeout)
         // If this OSD was stalled while it waited for the reply, the delay is not the peer's fault.
         if heartbeat.stamp >= heartbeats.resumedAt, !hasStalled(until: now) {
             peer.delay.add(milliseconds: now - heartbeat.stamp, sentAt: heartbeat.stamp)

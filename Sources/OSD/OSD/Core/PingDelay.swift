@@ -8,6 +8,9 @@ struct PingDelay {
     /// One heartbeat a second counts, so that the weight of a stall does not depend on the heartbeat interval.
     private var nextSample: UInt64 = 0
 
+    /// Heartbeats that were sent before `time` will not count.
+    mutating func skip(until time: UInt64) { nextSample = max(nextSample, time) }
+
     mutating func add(milliseconds: UInt64, sentAt: UInt64) {
         guard sentAt >= nextSample else { return }
         nextSample = sentAt + 1000
