@@ -83,16 +83,25 @@ import Wire
         #expect(osd.slowPeers.isEmpty)
     }
 
-    @Test func peerIsNotSlowAfterAnOutage() throws {
-        let (osd, epoch) = try withFullMember()
+    @Test func osdThatWasCutOffDoesNotReportPeersAsSlow() throws {
+        var history = try History(osds: 2, pools: [pool])
+        history.start()
+        history.start(member)
+        let osd = try LoneOSD(Disk())
+        osd.apply(history)
         osd.tick()
         let start = osd.nowMilliseconds
         for _ in 0..<150 { osd.tick() }
+        history.next { map in
+            let epoch = map.epoch
+            map.osds[OSDID(0)]?.markDown(in: epoch, isDead: false)
+        }
+        osd.apply(history)
         for stamp in stride(from: start, to: osd.nowMilliseconds, by: 1000) {
-            osd.receive(Heartbeat(isReply: true, stamp: stamp, epoch: epoch, lease: 5000), from: member)
+            osd.receive(Heartbeat(isReply: true, stamp: stamp, epoch: history.newest, lease: 0), from: member)
         }
         #expect(osd.slowPeers.isEmpty)
-        for _ in 0..<30 { answer(osd, after: 6, under: epoch) }
+        for _ in 0..<30 { answer(osd, after: 6, under: history.newest) }
         #expect(osd.slowPeers == [member])
     }
 

@@ -14,17 +14,11 @@ struct HeartbeatTable {
         var wantedLease: UInt32 = 0
         var isReported = false
         var hasAnswered = false
-        var delay = PingDelay()
+        var delay: PingDelay
         /// When the lease from the peer expires, and the peer's epoch when it granted the lease.
         var lease: (end: UInt64, epoch: Epoch)?
         /// A lease that the peer granted under a map that this OSD does not have yet.
         var laterLease: (end: UInt64, epoch: Epoch)?
-
-        /// After an outage, the heartbeats that have waited for its end say nothing about the peer's speed.
-        mutating func recordReply(now: UInt64, timeout: UInt64) {
-            if now - lastHeard >= timeout { delay.skip(until: now) }
-            (lastHeard, hasAnswered) = (now, true)
-        }
 
         /// Records the lease in a reply. It counts from when the request was sent, and is shortened a little to allow
         /// for clock drift.
@@ -97,7 +91,7 @@ extension OSDCore {
             guard let record = map?.osds[osd], heartbeats.peers[osd]?.incarnation != record.incarnation else {
                 continue
             }
-            heartbeats.peers[osd] = HeartbeatTable.Peer(incarnation: record.incarnation, lastHeard: now)
+            heartbeats.peers[osd] = .init(incarnation: record.incarnation, lastHeard: now, delay: PingDelay(since: now))
             isNew = true
         }
         if isNew { pingPeers() }
@@ -170,7 +164,8 @@ extension OSDCore {
         guard var peer = heartbeats.peers[osd], heartbeat.stamp <= now,
             sessions.isOutgoing(session, to: osd, peer.incarnation)
         else { return }
-        peer.recordReply(now: now, timeout: environment.times.heartbeatTimeout)
+        peer.lastHeard = now
+        peer.hasAnswered = true
         // If this OSD was stalled while it waited for the reply, the delay is not the peer's fault.
         if heartbeat.stamp >= heartbeats.resumedAt, !hasStalled(until: now) {
             peer.delay.add(milliseconds: now - heartbeat.stamp, sentAt: heartbeat.stamp)

@@ -6,10 +6,10 @@ struct PingDelay {
     /// average near the limit does not raise and clear the warning over and over.
     private(set) var isSlow = false
     /// One heartbeat a second counts, so that the weight of a stall does not depend on the heartbeat interval.
-    private var nextSample: UInt64 = 0
+    private var nextSample: UInt64
 
-    /// Heartbeats that were sent before `time` will not count.
-    mutating func skip(until time: UInt64) { nextSample = max(nextSample, time) }
+    /// Heartbeats from before `start` do not count: they may have waited for the end of this OSD's own outage.
+    init(since start: UInt64) { nextSample = start }
 
     mutating func add(milliseconds: UInt64, sentAt: UInt64) {
         guard sentAt >= nextSample else { return }
