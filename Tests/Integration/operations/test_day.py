@@ -80,7 +80,7 @@ class Day:
         self.findings.finish()
 
     def _suffer(self, fault, seconds):
-        say(f"{fault} begins: {sorted(self.watch.culprits)}")
+        say(f"{fault} begins on {fault.system.name if fault.system else 'all hosts'}")
         with fault.present(), self.findings.collected(f"the symptom of {fault}"):
             self.watch.require_symptom(seconds)
         say(f"{fault} ends")

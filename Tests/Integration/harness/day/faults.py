@@ -12,7 +12,7 @@ LOST_HOST = LOST_OSD | {"OSD_HOST_DOWN", "MON_DOWN", "GATEWAY_DOWN", "FS_DEGRADE
 
 
 class Fault:
-    """Health must have the check `symptom`, and name the host or its OSD there. It may also have `side_effects`."""
+    """Health must have the check `symptom`, and may have `side_effects`. It must blame no other host."""
 
     symptom, side_effects = None, frozenset()
     is_host_away = False

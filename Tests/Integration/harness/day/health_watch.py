@@ -8,7 +8,7 @@ from ..health import REPORT_INTERVAL, wait_for_check
 from ..truth import WAIT_LIMITS
 from .findings import say
 
-# Each detail of these checks is about the first OSD or address that it names.
+# Each detail of these checks is about the first OSD or host that it names.
 BLAMING = {"OSD_DOWN", "OSD_SLOW", "OSD_DISK_FAILED", "MON_DOWN", "GATEWAY_DOWN"}
 SUBJECT = re.compile(r"osd\.\d+|host\d|10\.77\.1\.\d")
 
@@ -16,13 +16,14 @@ SUBJECT = re.compile(r"osd\.\d+|host\d|10\.77\.1\.\d")
 class HealthWatch:
     def __init__(self, deployment, clients, findings):
         self.nacre, self.clients, self.findings = deployment.nacre, clients, findings
-        self.fault, self.culprits, self.last = None, set(), {}
+        self.systems = deployment.systems
+        self.fault, self.bystanders, self.last = None, set(), {}
 
     @contextlib.contextmanager
     def expecting(self, fault):
         """The block must last until the cluster has healed."""
-        system = fault.system
-        self.culprits = {f"osd.{system.only_osd()}", system.name, system.address} if system else set()
+        others = [system for system in self.systems if system is not fault.system]
+        self.bystanders = {name for each in others for name in (f"osd.{each.only_osd()}", each.name, each.address)}
         self.fault = fault
         try:
             yield
@@ -45,7 +46,7 @@ class HealthWatch:
         for name, details in checks.items():
             if not fault or name not in {fault.symptom, *fault.side_effects}:
                 self.findings.add(f"{name} with the fault {fault}", details[:3])
-            elif name in BLAMING and not {SUBJECT.search(line)[0] for line in details} <= self.culprits:
+            elif name in BLAMING and any(SUBJECT.search(line)[0] in self.bystanders for line in details):
                 self.findings.add(f"{name} blames others for {fault}", details)
         for client in self.clients:
             if not checks and start - (client.waits_since or start) > WAIT_LIMITS[True]:
