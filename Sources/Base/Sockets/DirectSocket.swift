@@ -17,7 +17,6 @@ public final class DirectSocket {
     /// How many bytes `receive` has returned.
     public private(set) var receivedBytes = 0
     private var reader: DirectReader?
-    private var isBroken = false
 
     /// The socket of a handler's channel.
     public init(below context: ChannelHandlerContext) {
@@ -51,16 +50,16 @@ public final class DirectSocket {
             var message = msghdr()
             message.msg_iov = pieces.baseAddress
             message.msg_iovlen = pieces.count
-            let result = sendmsg(descriptor, &message, Int32(MSG_NOSIGNAL | MSG_DONTWAIT))
-            isBroken = result < 0 && errno != EAGAIN
-            sent = max(0, result)
+            sent = max(0, sendmsg(descriptor, &message, Int32(MSG_NOSIGNAL | MSG_DONTWAIT)))
         }
         guard sent < total else { return }
         let rest = Self.remainder(of: pieces, after: sent, count: total - sent)
         buffersInChannel.append(rest)
         let written = context.eventLoop.makePromise(of: Void.self)
         written.futureResult.assumeIsolated().whenComplete { [self] _ in _ = buffersInChannel.popFirst() }
-        guard isBroken else { return context.writeAndFlush(NIOAny(rest), promise: written) }
+        guard descriptor != nil, context.channel.isActive else {
+            return context.writeAndFlush(NIOAny(rest), promise: written)
+        }
         // A flush that fails delivers all remaining input at once. The caller may be in the middle of earlier input.
         context.write(NIOAny(rest), promise: written)
         context.eventLoop.execute { [channel = context.channel] in channel.flush() }
