@@ -11,7 +11,7 @@ import pytest
 from harness.processes import TIMEOUT, wait_until
 from harness.qemu import BootSectorMachine
 
-pytestmark = pytest.mark.soak("failures")
+pytestmark = [pytest.mark.soak("failures"), pytest.mark.timeout(1800)]
 
 BLOCK = 4096
 
@@ -56,8 +56,9 @@ class Clients(threading.Thread):
                 self.rounds += 1
 
     def wait_for_progress(self):
-        target = self.rounds + 100
-        wait_until("the clients make progress", lambda: self.rounds > target or not self.is_alive())
+        """The timeout applies to each round, so that it limits a hang and not the rate."""
+        for target in range(self.rounds, self.rounds + 101):
+            wait_until("the clients make progress", lambda target=target: self.rounds > target or not self.is_alive())
         assert self.is_alive()
 
     def finish(self):
