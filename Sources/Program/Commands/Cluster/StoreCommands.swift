@@ -54,7 +54,7 @@ struct StoreCommand: AsyncParsableCommand {
             abstract: "Write placement groups to a file.",
             discussion: """
                 The file contains the objects with their clones, data, attributes and omaps, and the logs of the PGs, \
-                protected by checksums. Blocks that several objects share are written once for each. The \
+                protected by checksums. From level 11 on, blocks that snapshots share are written only once. The \
                 file also contains the shards of erasure-coded PGs. If the store has shards of a PG but no copy, \
                 --pgid takes all shards that the PG could have with any pg_num.
                 """)
