@@ -130,7 +130,9 @@ class Files:
 
     def put(self, name, data):
         with self._open(self.writer, "new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as file:
-            self.writer.write(file, data, 0)
+            # Without its cache, libcephfs aborts at an empty write.
+            if data:
+                self.writer.write(file, data, 0)
             self.writer.fsync(file, False)
         self.writer.rename("new", name)
 
