@@ -161,6 +161,15 @@ import Wire
         #expect(handshake.machine.paused == nil)
     }
 
+    /// A gateway of release 0.11 hands these bytes to any later one.
+    @Test func stateIsPinned() throws {
+        var state = try state(of: Session(terms: NegotiatedOptions(format: .extended, contexts: ["base:allocation"])))
+        let paused = try #require(Handshake().machine.paused)
+        state.handshakes = [.init(socket(9, unread: ByteBuffer(bytes: [1, 2])), paused.progress)]
+        #expect(try HandedState(decoding: state.encoded, descriptors: state.descriptors) == state)
+        #expect(Checksum.crc32c(state.encoded) == 9004)
+    }
+
     @Test func newerAndIncompleteStatesAreRefused() throws {
         let state = try state(of: Session(terms: NegotiatedOptions(format: .extended, contexts: ["base:allocation"])))
         let bytes = state.encoded

@@ -127,7 +127,9 @@ import Wire
             .commandReply(CommandReply(number: 1, errno: 2, message: "no", output: Bytes("{}"))),
             .settings(DaemonSettings(["osd_max_backfills": "3", "log_level": "info"])),
         ]
-        return bodies.map { .group(PGMessage(group: group, interval: Epoch(4), body: $0)) }
+        var messages = healthSamples(extending: statistics)
+        messages += bodies.map { .group(PGMessage(group: group, interval: Epoch(4), body: $0)) }
+        return messages
             + monitor.map { .monitor($0) } + [
                 .operation(
                     OperationRequest(
@@ -148,6 +150,31 @@ import Wire
                     OperationReply(number: 1, outcome: .done(errno: 0), version: v(2), outputs: [Bytes("o")])),
                 .operationReply(slowReply),
             ]
+    }
+
+    /// A probe, a silent host, and versions 20 to 23 of the statistics.
+    private func healthSamples(extending former: OSDStatistics) -> [Message] {
+        var probe = Heartbeat(isReply: false, stamp: 1, epoch: Epoch(2), lease: 3)
+        probe.probeBytes = 4
+        var failure = OSDFailure(
+            reporter: OSDID(1), target: OSDID(2), incarnation: 5, evidence: .silent(milliseconds: 7))
+        failure.isHostSilent = true
+        var (latencies, link) = (LatencyReport(), LatencyReport.Link(to: OSDID(2)))
+        (link.segments, link.retransmitted, link.slowestHeartbeat, link.addedDelay) = (3, 4, 5, 6)
+        (latencies.hardware.isRotational, latencies.work, latencies.links) = (true, 7, [link])
+        (latencies.disk, latencies.usual) = (.init(latency: 9, service: 8), .init(latency: 11, service: 10))
+        var usage = CompressionUsage(plainBytes: 3, storedBytes: 2, pendingBytes: 1)
+        usage.delaysWrites = true
+
+        var statistics = former, messages: [Message] = [.heartbeat(probe), .monitor(.failure(failure))]
+        statistics.groups[0].counts.codedBytes = 12
+        messages.append(.monitor(.statistics(statistics)))
+        statistics.linkFaults = [LinkFault(osd: OSDID(2), isOnClusterNetwork: true, passesSmallPackets: false)]
+        messages.append(.monitor(.statistics(statistics)))
+        (statistics.latencies, statistics.recoveringMembers) = (latencies, [OSDID(3)])
+        messages.append(.monitor(.statistics(statistics)))
+        statistics.compression = [PoolID(3): usage]
+        return messages + [.monitor(.statistics(statistics))]
     }
 
     private var slowReply: OperationReply {

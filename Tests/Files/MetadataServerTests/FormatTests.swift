@@ -1,9 +1,15 @@
 import Conditions
 import FileFormat
+import Reports
 import Testing
 import Wire
 
 @Suite struct FormatTests {
+    @Test func staleSessionIsPinned() throws {
+        let value = #"{"address":"a","entity":"e","is_stale":true,"metadata":{},"secret":1,"token":2}"#
+        #expect(try SessionRecord(json: Bytes(value)).isStale == true)
+    }
+
     @Test func inodeEncodingRoundTrips() throws {
         var random = Seeded("inodes")
         func number<Value: FixedWidthInteger>() -> Value {

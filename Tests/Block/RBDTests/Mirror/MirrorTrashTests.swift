@@ -34,7 +34,11 @@ import Wire
         await serve()
         for name in names { try await mirrors[0].disable(name, isForced: false) }
         await serve()
-        try await copies.restore(try #require(try await copies.trash().first { $0.entry.name == "kept" }).id)
+        let kept = try #require(try await copies.trash().first { $0.entry.name == "kept" })
+        // Release 0.11 has stored this form.
+        let note = try await copies.annotation("copy_expires", ofID: kept.id, "kept")
+        #expect(note == Bytes("\(kept.entry.keptUntil.seconds)"))
+        try await copies.restore(kept.id)
         try await copies.moveToTrash("kept", keptUntil: copies.now())
         var found: [[Name]] = []
         for days in [0, 6, 2] {
