@@ -1,0 +1,355 @@
+"""Three hosts with the package of release 0.10, whose program FORMER names, follow docs/operate/upgrades.md."""
+
+import errno
+import os
+import time
+from pathlib import Path
+
+import botocore.exceptions
+import nbd
+import pytest
+from harness.compression import enable_compression, pool_statistics
+from harness.debian import Container, build_package
+from harness.disks import MIB, assert_same
+from harness.erasure import ErasurePool, Pool
+from harness.health import RECOVERY_TIMEOUT, REPORT_INTERVAL, wait_for_check
+from harness.nvme import connect_lines, host_nqn
+from harness.processes import CommandError, wait_until
+from harness.s3 import s3_client
+from harness.verifying.disks import CHUNK, NBD, DiskClient, Librbd, NVMe
+from harness.verifying.objects import S3, Files, ObjectClient
+from harness.writers import Machine
+
+pytestmark = [
+    pytest.mark.soak("from-0.10"),
+    pytest.mark.timeout(3000),
+    pytest.mark.skipif("FORMER" not in os.environ, reason="FORMER must name the program of an earlier release"),
+]
+
+UPGRADE_TIMEOUT = 900
+SIZE = 8 * MIB
+CONNECTION_ERRORS = (botocore.exceptions.ConnectionError, botocore.exceptions.ConnectionClosedError)
+# No gateway sends these. libnbd has no errno if the handshake was cut short.
+CONNECTION_ERRNOS = (0, errno.ENOTCONN, errno.ECONNREFUSED, errno.ECONNRESET, errno.EPIPE)
+REPORTS = (
+    "status; health detail; df detail; osd df; osd dump; pg stat; host ls; disk ls; gateway ls; config dump;"
+    "log last 50; fs status; rbd status vms/nbd; rbd du -p vms; rbd mirror pool status vms; backup schedule status;"
+    "backup ls offsite; s3 bucket info bucket"
+)
+
+
+def configure(system, *options, automatic=False):
+    words = " ".join(("--journal-size 64M --busy-poll 0 --s3-listen", f"{system.address}:7480", *options))
+    (system.root / "etc/default/nacre").write_text(f"NACRE_UP_OPTIONS={words}\n" + "NACRE_UPGRADE=yes\n" * automatic)
+
+
+def s3_url(system):
+    return f"http://{system.address}:7480"
+
+
+def create_bucket(system):
+    """Returns the key of its owner."""
+    key = system.nacre.json("s3", "user", "create", "owner")
+    with system.host.entered():
+        s3_client(s3_url(system), key, retries=5).create_bucket(Bucket="bucket")
+    return key
+
+
+def content(system, image):
+    return system.nacre("rbd", "export", "--no-progress", image, "-", text=False)
+
+
+def level(system):
+    return system.nacre.json("osd", "dump")["require_osd_release"]
+
+
+def wait_until_healthy(system, is_mixed=False):
+    allowed = {"MIRROR_NO_WITNESS", *["DAEMON_OLD_VERSION"] * is_mixed}
+
+    def is_healthy():
+        if set(checks := system.nacre.json("health", "detail")["checks"]) - allowed:
+            raise CommandError(checks)
+        return True
+
+    wait_until(f"{system.name} is healthy", is_healthy, RECOVERY_TIMEOUT, REPORT_INTERVAL)
+
+
+def last_restart(system, unit):
+    """When it began and when it ended, by `time.time`."""
+    stamps = (system.systemctl("show", "-P", f"Active{edge}TimestampMonotonic", unit) for edge in ("Exit", "Enter"))
+    return [int(stamp) / 1e6 + time.time() - time.monotonic() for stamp in stamps]
+
+
+def is_lost_connection(error):
+    return error.errnum in CONNECTION_ERRNOS if isinstance(error, nbd.Error) else isinstance(error, CONNECTION_ERRORS)
+
+
+class BusyCluster:
+    """The three `systems` and their clients. `remote` is another cluster, with the backups and the mirror."""
+
+    def __init__(self, workspace, hosts, package):
+        self.workspace = workspace
+        self.systems = [Container(workspace, host, package) for host in hosts]
+        self.remote = Container(workspace, hosts.add(), package)
+        self.nacre = self.systems[0].nacre
+        self.clients, self.gateways, self.clones = {}, {}, {}
+        self._set_up_hosts()
+        self._create_images()
+        self._start_clients()
+        self._add_mirror()
+        self._add_backups()
+
+    def _set_up_hosts(self):
+        first = self.systems[0]
+        for system in self.systems:
+            configure(system)
+            system.plug_new("sdb", "2G")
+            place = ("--mon-listen", first.address) if system is first else ("--join", first.invite())
+            system.set_up(*place, "--osd-disk", "/dev/sdb")
+        configure(self.remote)
+        self.remote.set_up("--mon-listen", self.remote.address, "--capacity", "1G")
+        wait_until("three monitors vote", lambda: len(self.nacre.json("quorum_status")["quorum_names"]) == 3)
+
+    def _create_images(self):
+        for nacre in self.nacre, self.remote.nacre:
+            nacre("osd", "pool", "create", "vms", 8)
+            nacre("rbd", "pool", "init", "vms")
+        self.coded = ErasurePool(self.nacre, "coded", domain="host")
+        self.nacre("rbd", "pool", "init", "coded")
+        for image in "vms/nbd", "vms/librbd", "coded/nbd", "coded/librbd":
+            self.nacre("rbd", "create", "--size", f"{SIZE}B", "--object-size", "1M", image)
+        self.remote.nacre("rbd", "create", "--size", f"{SIZE}B", "vms/remote")
+        for system in self.systems:
+            self.nacre("rbd", "create", "--size", "16M", system.name)
+
+    def _start_clients(self):
+        first, second, third = self.systems
+        self.nacre("fs", "volume", "create", "files")
+        conf, key = self.workspace / "ceph.conf", create_bucket(third)
+        conf.write_text(self.nacre("config", "generate-minimal-conf") + f"keyring = {self.workspace / 'keyring'}\n")
+        (self.workspace / "keyring").write_text(self.nacre("auth", "get", "client.admin"))
+        for image, system in ("vms/nbd", first), ("coded/nbd", second), ("vms/remote", self.remote):
+            self._start(DiskClient(image, lambda i=image: NBD(f"nbd://127.0.0.1/{i}"), SIZE), system, "nacre-nbd")
+        for pool in "vms", "coded":
+            self._start(DiskClient(f"{pool}/librbd", lambda p=pool: Librbd(conf, p, "librbd"), SIZE), third)
+        self._start(ObjectClient("s3", lambda: S3(s3_url(third), key, "bucket")), third, "nacre-up-s3")
+        self._start(ObjectClient("files", lambda: Files(conf, "files")), second)
+        self.machines = [Machine(system.host.run, system.socket, f"rbd/{system.name}") for system in self.systems]
+        for client in self.clients.values():
+            wait_until(f"{client.name} has its data", lambda c=client: c.loop.steps >= SIZE // CHUNK or c.failures)
+
+    def _start(self, client, system, gateway=None):
+        self.clients[client.name] = client.start(self.workspace, system.host)
+        if gateway:
+            self.gateways[client] = system, gateway
+
+    def _add_mirror(self):
+        for system in self.systems[0], self.remote:
+            system.nacre("rbd", "mirror", "pool", "enable", "vms", "pool", "--site-name", system.name)
+            system.nacre("rbd", "mirror", "snapshot", "schedule", "add", "--pool", "vms", "1m")
+        bootstrap = "rbd", "mirror", "pool", "peer", "bootstrap"
+        (self.remote.root / "token").write_text(self.nacre(*bootstrap, "create", "vms"))
+        self.remote.nacre(*bootstrap, "import", "vms", "/token")
+
+    def _add_backups(self):
+        key = create_bucket(self.remote)
+        credentials = "[default]\naws_access_key_id = {access_key}\naws_secret_access_key = {secret_key}\n"
+        (self.systems[0].root / "s3.keys").write_text(credentials.format(**key))
+        server = "--endpoint", s3_url(self.remote), "--credentials", "/s3.keys"
+        self.nacre("backup", "target", "add", "offsite", "s3://bucket/vms", *server, "--encrypt")
+        self.nacre("backup", "schedule", "add", "--pool", "coded", "1m", "--to", "offsite", "--keep", 3)
+
+    def upgrade(self, package, *systems, options=()):
+        """Also downgrades."""
+        for system in systems:
+            system.install(package)
+        for process in [system.nacre.spawn(f"upgrade-{system.name}", "upgrade", *options) for system in systems]:
+            assert process.wait(UPGRADE_TIMEOUT) == 0, process.output
+        self._check_upgraded(systems)
+
+    def upgrade_automatically(self, package, *systems):
+        def has_ended(system):
+            return "nacre-upgrade" not in system.systemctl("list-units", "--state=activating,running", "nacre-upgrade*")
+
+        for system in systems:
+            configure(system, automatic=True)
+            system.install(package)
+        for system in systems:
+            wait_until(f"{system.name} is upgraded", lambda s=system: has_ended(s), UPGRADE_TIMEOUT, REPORT_INTERVAL)
+            assert system.systemctl("show", "-P", "Result", "nacre-upgrade") == "success\n"
+        self._check_upgraded(systems)
+
+    def _check_upgraded(self, systems):
+        """A gateway closes its connections when it restarts from or to release 0.10. No other error is allowed."""
+        for system in systems:
+            for unit, pid in system.processes().items():
+                assert system.run("readlink", f"/proc/{pid}/exe") == "/usr/bin/nacre\n", unit
+        for client, (system, unit) in self.gateways.items():
+            if system in systems:
+                client.wait_for_progress()
+                start, end = last_restart(system, unit)
+                # A client that has paused for the whole restart learns of it with its next request.
+                for number, failure in enumerate(list(client.failures)):
+                    assert is_lost_connection(failure.error), (client.name, failure)
+                    assert failure.end >= start and (number == 0 or failure.start <= end), (client.name, failure)
+                    client.failures.remove(failure)
+
+    def check(self, stage, is_mixed=False):
+        """All clients and services work, and each release can use what the other has stored."""
+        since = time.time()
+        print(time.strftime("%T"), stage, self.nacre.json("versions")["overall"])
+        self.coded.fold()
+        # While releases are mixed, these two hosts have different ones.
+        systems = self.systems[: 2 if is_mixed else 1]
+        for system in systems:
+            self._change(system, f"{stage}-{system.name}")
+        for system in systems:
+            self._read(system)
+        self._wait_for_copies(since)
+        for client in self.clients.values():
+            client.wait_for_progress()
+            assert not client.mismatches and not client.failures, client.name
+        for system in self.systems[0], self.remote:
+            wait_until_healthy(system, is_mixed)
+        for system in *self.systems, self.remote:
+            assert "Failed with result" not in system.run("journalctl", "--unit", "nacre*", "_PID=1"), system.name
+
+    def _change(self, system, name):
+        image, since = ("vms/nbd", "coded/nbd")[len(self.clones) % 2], time.time()
+        system.nacre("rbd", "snap", "create", f"{image}@{name}")
+        system.nacre("rbd", "clone", f"{image}@{name}", name)
+        self.clones[name] = content(system, name)
+        assert (self.clients[image].current_until(self.clones[name]) or 0) >= since
+        system.nacre("fs", "subvolume", "create", "files", name, "--size", "1G")
+        system.nacre("fs", "subvolume", "snapshot", "create", "files", name, "first")
+        system.nacre("s3", "user", "create", name)
+
+    def _read(self, system):
+        for report in REPORTS.split(";"):
+            system.nacre(*report.split())
+        for name, expected in self.clones.items():
+            assert_same(system.host.read_image(f"rbd/{name}"), expected)
+        assert {each["name"] for each in system.nacre.json("fs", "subvolume", "ls", "files")} == set(self.clones)
+        assert set(self.clones) <= set(system.nacre("s3", "user", "ls").split())
+
+    def _wait_for_copies(self, since):
+        """The schedules copy a state that each image has had since then."""
+        first, second, third = self.systems
+
+        def backup(system, image):
+            return system.nacre("backup", "export", "--no-progress", "offsite", image, "-", text=False)
+
+        def is_recent(read, system, image):
+            until = self.clients[image].current_until(read(system, image))
+            assert until, f"{image} never had the content of its copy"
+            return until >= since
+
+        for copy in (
+            (content, self.remote, "vms/nbd"),
+            (content, self.remote, "vms/librbd"),
+            (content, second, "vms/remote"),
+            (backup, first, "coded/nbd"),
+            (backup, third, "coded/librbd"),
+        ):
+            wait_until(f"{copy[2]} is copied", lambda c=copy: is_recent(*c), RECOVERY_TIMEOUT, REPORT_INTERVAL)
+
+    def scrub(self):
+        """All pools at once."""
+
+        def is_scrubbed(pool):
+            sums = [pg.get("stat_sum") for pg in Pool(self.nacre, pool).groups()]
+            assert not any(each and each["num_scrub_errors"] for each in sums), pool
+            return all(each and each["last_deep_scrub_stamp"] >= since for each in sums)
+
+        pools, since = self.nacre.lines("osd", "pool", "ls"), int(time.time())
+        for pool in pools:
+            self.nacre("osd", "pool", "deep-scrub", pool)
+        for pool in pools:
+            wait_until(f"{pool} is scrubbed", lambda p=pool: is_scrubbed(p), RECOVERY_TIMEOUT, REPORT_INTERVAL)
+        self.nacre("backup", "verify", "offsite")
+
+    def finish(self):
+        for client in self.clients.values():
+            client.finish()
+            print(f"{client.name}: {client.loop.steps} steps; the longest wait was {client.longest_wait:.1f} s")
+            assert not client.mismatches and not client.failures, client.name
+        for machine in self.machines:
+            machine.finish()
+        self.nacre("fs", "check", "files", "--data-objects")
+
+
+def test_hosts_go_forward_back_and_forward_while_all_is_in_use(workspace, hosts, package):
+    former = build_package(workspace, Path(os.environ["FORMER"]))
+    cluster = BusyCluster(workspace, hosts, former)
+    first, second, third = cluster.systems
+    # A repair would hide what a scrub finds.
+    first.nacre("config", "set", "osd", "osd_scrub_auto_repair", "false")
+    cluster.check("old")
+
+    cluster.upgrade(package, first)
+    cluster.check("first", is_mixed=True)
+    cluster.upgrade(package, second, third)
+    cluster.check("new", is_mixed=True)
+    for command in "osd pool set vms compression_mode force", "rbd attachment add old-host1 a", "dashboard enable":
+        assert "needs level 11" in first.nacre.error(*command.split(), status=errno.EOPNOTSUPP)
+
+    cluster.upgrade(former, first, second, third)
+    cluster.check("back")
+    cluster.scrub()
+
+    cluster.upgrade_automatically(package, second, third)
+    cluster.check("others", is_mixed=True)
+    cluster.upgrade_automatically(package, first)
+    # The mirror service of the other site is a client, and holds the level back.
+    wait_for_check(first.nacre, "DAEMON_OLD_VERSION", "is of an older release")
+    cluster.upgrade(package, cluster.remote, options=["--yes-i-really-mean-it"])
+    assert level(first) == "0.10"
+    first.nacre("config", "set", "mon", "mon_level_delay", 1)
+    newest = first.nacre("--version").split()[1].partition("+")[0]
+    wait_until("the level rises", lambda: level(first) == newest)
+    cluster.scrub()
+
+    use_level_11(cluster)
+    cluster.check("raised")
+    cluster.scrub()
+    cluster.finish()
+    assert first.nacre.json("crash", "ls") == []
+    for number, system in enumerate(cluster.systems):
+        system.systemctl("stop", f"nacre-osd@{number}")
+        system.nacre("osd", "store", "fsck", f"/var/lib/nacre/osd.{number}")
+
+
+def use_level_11(cluster):
+    """On the data of release 0.10."""
+    nacre, (first, second, _) = cluster.nacre, cluster.systems
+    pools = {"vms": "lz4", "coded": "zstd", "s3.data": "lz4", "cephfs.files.data": "zstd"}
+    for pool, algorithm in pools.items():
+        enable_compression(nacre, pool, algorithm)
+    for pool in pools:
+        wait_until(f"{pool} is compressed", lambda p=pool: pool_statistics(nacre, p)["compress_under_bytes"])
+
+    # This OSD gets only the blocks that it has missed.
+    second.systemctl("stop", "nacre-osd@1")
+    for client in cluster.clients.values():
+        client.wait_for_progress()
+    second.systemctl("start", "nacre-osd@1")
+    wait_until_healthy(first)
+
+    # The gateway now keeps its connections.
+    configure(first, "--nvme-listen", first.address, "--allow-remote")
+    first.systemctl("restart", "nacre-nbd")
+    nacre("rbd", "attachment", "add", "--nvme", host_nqn(1), "old-host1")
+    (line,) = wait_until("the gateway is known", lambda: connect_lines(nacre("nvme", "setup", host_nqn(1))))
+    with first.host.entered():
+        disk = NVMe(cluster.workspace, line)
+    assert_same(disk.read(0, CHUNK), cluster.clones["old-host1"][:CHUNK])
+    disk.write(0, b"n" * CHUNK)
+    disk.close()
+    cluster.clones["old-host1"] = b"n" * CHUNK + cluster.clones["old-host1"][CHUNK:]
+
+    schedule = "--pool", "coded", "1m", "--to", "offsite", "--keep", 3
+    nacre("backup", "schedule", "add", *schedule, "--replace", "--verify", "1d", "--keep-removed", "1w")
+    subvolume = nacre.extended("fs", "subvolume")
+    subvolume("rm", "files", "old-host1", "--retain-snapshots")
+    subvolume("snapshot", "clone", "files", "old-host1", "first", "old-host1")
+    wait_until("the subvolume is restored", lambda: "complete" in nacre("fs", "clone", "status", "files", "old-host1"))
