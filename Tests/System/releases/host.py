@@ -1,14 +1,16 @@
 """The cluster of a sample, and the scripts in this folder, which are its clients."""
 
+import json
 import sys
 from pathlib import Path
+from typing import Any
 
 from harness.processes import CommandError, Process
 from harness.single_host import SingleHost
 from harness.workspace import NACRE, TOP, Environment, Workspace
 
 RELEASES = TOP / "tools/releases"
-# Seconds after which a script, a start or a scrub counts as hanging. A sample has more than 10,000 objects.
+# Seconds after which a script, a start or a scrub counts as hanging. Some samples have more than 10,000 objects.
 LONG_TIMEOUT = 1800
 # Seconds in which a daemon must exit after SIGTERM.
 STOP_TIMEOUT = 60
@@ -23,29 +25,58 @@ def run_script(workspace: Workspace, name: str, *arguments: object, env: Environ
     return str(result.stdout)
 
 
+def assert_no_differences(output: str) -> None:
+    assert not output, output
+
+
 class SampleHost(SingleHost):
     """Starts `nacre up` in the directory `cluster`, with the master keys for S3 beside it, if there are any."""
 
     def __init__(self, workspace: Workspace) -> None:
-        self.s3 = workspace.address()
+        self.s3, self.nvme = workspace.address(), workspace.address()
         sizes = "--osds", 4, "--capacity", "1G"
-        super().__init__(workspace, *sizes, "--s3-listen", self.s3, directory="cluster")
+        super().__init__(workspace, *sizes, "--s3-listen", self.s3, "--nvme-listen", self.nvme, directory="cluster")
         self.rbd = self.nacre.extended("rbd")
         self.uri = f"nbd://{self.gateway}"
-        keys = workspace / "cluster.master-keys"
+        # Clients that are still connected when the cluster is killed.
+        self.connections: list[object] = []
+        self.second_mds: Process | None = None
+        self.start()
+
+    def require_keys(self) -> None:
+        self.nacre("auth", "enable", "--keyring", self.path / "keyring")
+        self.process.stop(STOP_TIMEOUT)
+        self.start()
+
+    def start(self) -> None:
+        if (self.path / "keyring").exists():
+            self.keyring = self.env["NACRE_KEYRING"] = self.path / "keyring"
+        keys = self.workspace / "cluster.master-keys"
         self.up(*(("--s3-master-keys", keys) if keys.exists() else ()), timeout=LONG_TIMEOUT)
 
     def script(self, name: str, *arguments: object) -> str:
         return run_script(self.workspace, name, *arguments, env=self.env)
 
-    def start_second_mds(self) -> Process:
-        mds = self.nacre.spawn("mds", "mds", "--name", "second")
-        mds.wait_for_output("^ready")
-        return mds
+    def fill(self, export: str, writes: int) -> None:
+        self.script("images.py", "fill", self.uri, export, writes)
+
+    def content(self, image: str) -> bytes:
+        return self.rbd("export", "--no-progress", image, "-", text=False)
+
+    def save(self, name: str, text: str) -> None:
+        (self.workspace / name).write_text(text)
+
+    def load(self, name: str) -> Any:
+        return json.loads((self.workspace / name).read_text())
+
+    def start_second_mds(self) -> None:
+        self.second_mds = self.nacre.spawn("mds", "mds", "--name", "second")
+        self.second_mds.wait_for_output("^ready")
 
     def files(self, action: str) -> str:
         conf = self.workspace / "ceph.conf"
-        conf.write_text(self.nacre("config", "generate-minimal-conf"))
+        keyring = f"keyring = {self.keyring}\n" if self.keyring else ""
+        conf.write_text(self.nacre("config", "generate-minimal-conf") + keyring)
         return self.script("files.py", action, conf)
 
 

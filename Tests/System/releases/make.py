@@ -11,9 +11,10 @@ from pathlib import Path
 from harness.commands import Command
 from harness.disks import qemu_io
 from harness.erasure import ErasurePool
-from harness.processes import FAILURES, Process, exit_on_signals, kill_all, wait_until
+from harness.processes import FAILURES, exit_on_signals, kill_all, wait_until
 from harness.workspace import NACRE, Workspace, standalone_workspace
 
+from . import level11
 from .host import LONG_TIMEOUT, RELEASES, SampleHost, run_results_script, run_script
 
 # The images and snapshots whose digests are recorded.
@@ -22,14 +23,8 @@ EXPORTS = """
     coded/whole coded/whole@s rbd/apart
 """
 ARCHIVED_FILES = "cluster cluster.master-keys expected.json objects.json buckets.json files.txt backups backup.key seed"
-
-
-def fill(host: SampleHost, export: str, writes: int) -> None:
-    host.script("images.py", "fill", host.uri, export, writes)
-
-
-def save(host: SampleHost, name: str, text: str) -> None:
-    (host.workspace / name).write_text(text)
+# Each sample stays in the repository for ever.
+MAX_SAMPLE_BYTES = 5_000_000
 
 
 def add_images(host: SampleHost) -> None:
@@ -41,23 +36,23 @@ def add_images(host: SampleHost) -> None:
     host.nacre("pool", "create", "second", 8)
     rbd("create", "--size", "16M", "second/über-disk")
 
-    fill(host, "rbd/vm1", 120)
+    host.fill("rbd/vm1", 120)
     rbd("snap", "create", "vm1@first")
-    fill(host, "rbd/vm1", 60)
+    host.fill("rbd/vm1", 60)
     rbd("snap", "create", "vm1@gone")
-    fill(host, "rbd/vm1", 30)
+    host.fill("rbd/vm1", 30)
     qemu_io(host.workspace)("-c", "discard -q 8M 20M", "-c", "write -q -z 3M 1M", f"{host.uri}/rbd/vm1")
     rbd("snap", "create", "vm1@third")
     rbd("snap", "rm", "vm1@gone")
     rbd("snap", "protect", "vm1@first")
-    fill(host, "rbd/vm1", 20)
-    fill(host, "rbd/small", 200)
+    host.fill("rbd/vm1", 20)
+    host.fill("rbd/small", 200)
     rbd("snap", "create", "small@s")
-    fill(host, "rbd/small", 50)
+    host.fill("rbd/small", 50)
     rbd("snap", "rollback", "small@s")
-    fill(host, "rbd/thin", 10)
-    fill(host, "rbd/odd", 20)
-    fill(host, "second/%C3%BCber-disk", 30)
+    host.fill("rbd/thin", 10)
+    host.fill("rbd/odd", 20)
+    host.fill("second/%C3%BCber-disk", 30)
 
 
 def add_erasure_pool(host: SampleHost) -> None:
@@ -67,19 +62,19 @@ def add_erasure_pool(host: SampleHost) -> None:
     host.rbd("pool", "init", "coded")
     host.rbd("create", "--size", "12M", "coded/whole")
     host.rbd("create", "--size", "4M", "--object-size", "64K", "--data-pool", "coded", "apart")
-    fill(host, "coded/whole", 150)
-    fill(host, "rbd/apart", 80)
+    host.fill("coded/whole", 150)
+    host.fill("rbd/apart", 80)
     pool.fold()
     host.rbd("snap", "create", "coded/whole@s")
-    fill(host, "coded/whole", 40)
+    host.fill("coded/whole", 40)
     pool.fold()
-    fill(host, "coded/whole", 10)
+    host.fill("coded/whole", 10)
     qemu_io(host.workspace)("-c", "discard -q 1M 200k", f"{host.uri}/coded/whole")
 
 
 def add_rados_object(host: SampleHost) -> None:
     rados = host.nacre.extended("rados", "-p", "second")
-    save(host, "object", "q" * 3_000_000)
+    host.save("object", "q" * 3_000_000)
     rados("put", "blob", "object")
     rados("setxattr", "blob", "user.k", "v1")
     rados("setomapval", "blob", "key1", "omap value")
@@ -87,24 +82,24 @@ def add_rados_object(host: SampleHost) -> None:
 
 def add_s3_buckets(host: SampleHost) -> None:
     s3 = host.nacre.extended("s3")
-    save(host, "user.json", s3("user", "create", "mail", "--format", "json"))
-    save(host, "objects.json", host.script("objects.py", "fill", host.s3, "user.json"))
+    host.save("user.json", s3("user", "create", "mail", "--format", "json"))
+    host.save("objects.json", host.script("objects.py", "fill", host.s3, "user.json"))
     grant = "--bucket", "history", "--prefix", "open/", "--allow", "read"
-    save(host, "restricted.json", s3("key", "create", "mail", *grant, "--format", "json"))
-    save(host, "guest.json", s3("user", "create", "guest", "--format", "json"))
+    host.save("restricted.json", s3("key", "create", "mail", *grant, "--format", "json"))
+    host.save("guest.json", s3("user", "create", "guest", "--format", "json"))
     host.nacre("osd", "pool", "create", "s3.coded", 8, 8, "erasure", "coded")
     host.nacre("osd", "pool", "application", "enable", "s3.coded", "s3")
     keys = "user.json", "restricted.json", "guest.json"
     host.script("buckets.py", "create", host.s3, *keys)
     s3("bucket", "set", "history", "--data-pool", "s3.coded")
-    save(host, "buckets.json", host.script("buckets.py", "fill", host.s3, *keys))
+    host.save("buckets.json", host.script("buckets.py", "fill", host.s3, *keys))
 
 
 def add_backups(host: SampleHost) -> None:
     """Two backups that share blocks. The sample has the target's directory and key."""
     backup, target = host.nacre.extended("backup"), host.workspace / "backups"
     target.mkdir()
-    save(host, "backup.key", backup("target", "add", "shelf", target, "--encrypt"))
+    host.save("backup.key", backup("target", "add", "shelf", target, "--encrypt"))
     backup("create", "vm1@first", "--to", "shelf", "--as", "first")
     backup("create", "vm1", "--to", "shelf", "--as", "second")
     backup("schedule", "add", "--image", "vm1", "52w", "--to", "shelf", "--keep", "7d,4w")
@@ -122,20 +117,18 @@ def add_mirror(host: SampleHost) -> None:
     mirror("image", "snapshot", primary)
 
 
-def add_file_system(host: SampleHost) -> Process:
-    """Returns the second metadata server."""
+def add_file_system(host: SampleHost) -> None:
     fs = host.nacre.extended("fs")
     fs("volume", "create", "files")
-    mds = host.start_second_mds()
+    host.start_second_mds()
     fs("set", "files", "max_mds", 2)
     wait_until("the second rank is active", lambda: re.search("1=.*up:active", host.nacre("mds", "stat")))
     fs("subvolume", "create", "files", "mail", "--path", "/mail", "--size", "1G", "--namespace-isolated")
     fs("subvolume", "metadata", "set", "files", "mail", "owner", "anna")
     host.files("fill")
-    return mds
 
 
-def kill_during_recovery(host: SampleHost, mds: Process) -> None:
+def kill_during_recovery(host: SampleHost) -> None:
     def is_recovering() -> bool:
         stat = host.nacre.json("pg", "stat")
         return bool(stat["misplaced_objects"] + stat["degraded_objects"])
@@ -144,28 +137,35 @@ def kill_during_recovery(host: SampleHost, mds: Process) -> None:
     wait_until("all copies have left osd.3", lambda: not is_recovering(), LONG_TIMEOUT)
     # These changes are only in the log of the metadata server.
     host.files("change")
-    save(host, "files.txt", host.files("describe"))
+    host.save("files.txt", host.files("describe"))
     host.nacre("osd", "pool", "set", "rbd", "pg_num", 128)
     host.nacre("osd", "in", 3)
     wait_until("copies move", is_recovering, longest_pause=0.05)
-    kill_all([host.process, mds])
+    kill_all([host.process, host.second_mds])
 
 
 def make_sample(workspace: Workspace, archive: Path) -> None:
     (workspace / "cluster.master-keys").write_bytes(b"7 " + base64.b64encode(os.urandom(32)) + b"\n")
     host = SampleHost(workspace)
+    host.require_keys()
+    level11.add_damage(host)
     add_images(host)
     add_erasure_pool(host)
-    save(host, "expected.json", host.script("images.py", "digest", host.uri, *EXPORTS.split()))
+    host.save("expected.json", host.script("images.py", "digest", host.uri, *EXPORTS.split()))
     add_rados_object(host)
     add_s3_buckets(host)
     add_backups(host)
     add_mirror(host)
-    mds = add_file_system(host)
+    add_file_system(host)
+    for add in level11.ADDITIONS:
+        add(host)
     host.nacre("osd", "crush", "add-bucket", "r1", "rack")
     host.nacre("osd", "blocklist", "add", "client.aa")
-    kill_during_recovery(host, mds)
-    Command(workspace, "tar")("--sparse", "-I", "zstd -19 -T0", "-cf", archive.name, *ARCHIVED_FILES.split())
+    kill_during_recovery(host)
+    files = f"{ARCHIVED_FILES} {level11.FILES}".split()
+    Command(workspace, "tar")("--sparse", "-I", "zstd -19 -T0 --long", "-cf", archive.name, *files)
+    size = (workspace / archive.name).stat().st_size
+    assert size < MAX_SAMPLE_BYTES, f"the sample has {size} bytes, and the limit is {MAX_SAMPLE_BYTES}: store less"
     shutil.move(workspace / archive.name, archive)
 
 

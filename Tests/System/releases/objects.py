@@ -19,8 +19,8 @@ Record = dict[str, Any]
 
 BUCKET = "mail"
 PART_SIZE = 5 << 20
-# More than one shard of a bucket's index holds.
-SMALL_OBJECTS = 10_500
+# The samples up to release 0.10 have 10,500, and so an index with several shards. That takes 5 MB.
+SMALL_OBJECTS = 300
 
 
 class Bucket:

@@ -7,7 +7,8 @@ from harness.erasure import Pool
 from harness.processes import wait_until
 from harness.workspace import NACRE
 
-from .host import LONG_TIMEOUT, STOP_TIMEOUT, SampleHost, run_script
+from . import level11
+from .host import LONG_TIMEOUT, STOP_TIMEOUT, SampleHost, assert_no_differences, run_script
 
 
 def checks_for(host: SampleHost) -> list[Callable[[SampleHost], None]]:
@@ -19,19 +20,16 @@ def checks_for(host: SampleHost) -> list[Callable[[SampleHost], None]]:
         "backups": [check_backups],
         "seed": [check_mirror],
         "files.txt": [check_files],
+        "records.json": level11.CHECKS,
     }
     erasure = [check_erasure_pool] if "coded" in host.nacre.lines("osd", "pool", "ls") else []
     optional = [check for name, checks in by_file.items() if (host.workspace / name).exists() for check in checks]
-    return [check_images, check_rados, *erasure, *optional, check_new_changes, check_stopped_stores]
-
-
-def assert_no_differences(output: str) -> None:
-    assert not output, output
+    offline = [level11.check_export] if (host.workspace / "pg.export").exists() else []
+    return [check_images, check_rados, *erasure, *optional, check_new_changes, check_stop, *offline, check_stores]
 
 
 def assert_same_images(host: SampleHost, image: str, other: str) -> None:
-    first, second = (host.rbd("export", "--no-progress", each, "-", text=False) for each in (image, other))
-    assert first == second, f"{image} differs from {other}"
+    assert host.content(image) == host.content(other), f"{image} differs from {other}"
 
 
 def write_and_read(host: SampleHost, image: str, length: int) -> None:
@@ -114,12 +112,12 @@ def check_mirror(host: SampleHost) -> None:
 
 
 def check_files(host: SampleHost) -> None:
-    mds, subvolume = host.start_second_mds(), host.nacre.extended("fs", "subvolume")
+    host.start_second_mds()
+    subvolume = host.nacre.extended("fs", "subvolume")
     assert host.files("describe") == (host.workspace / "files.txt").read_text(), "the file system differs"
     host.nacre("fs", "check", "files", "--data-objects")
     assert subvolume.lines("metadata", "get", "files", "mail", "owner") == ["anna"], "a value of a subvolume is gone"
     subvolume("snapshot", "rm", "files", "mail", "first")
-    mds.stop(STOP_TIMEOUT)
 
 
 def check_new_changes(host: SampleHost) -> None:
@@ -134,8 +132,13 @@ def check_new_changes(host: SampleHost) -> None:
     host.rbd("rm", "thin")
 
 
-def check_stopped_stores(host: SampleHost) -> None:
+def check_stop(host: SampleHost) -> None:
+    if host.second_mds:
+        host.second_mds.stop(STOP_TIMEOUT)
     host.process.stop(STOP_TIMEOUT)
+
+
+def check_stores(host: SampleHost) -> None:
     stores = sorted(host.path.glob("osd.*"))
     assert stores, "the sample has no OSD"
     for store in stores:
