@@ -20,7 +20,7 @@ def random_bytes(count, name=""):
     return random.Random(f"{SEED} {name}").randbytes(count)
 
 
-def assert_same(actual, expected):
+def assert_same(actual: bytes, expected: bytes) -> None:
     """Compares large contents, and names the first block that differs."""
     __tracebackhide__ = True
     assert len(actual) == len(expected)

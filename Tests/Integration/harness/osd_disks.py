@@ -1,6 +1,7 @@
 """The disks of OSDs: loop devices, and damage to them."""
 
 import mmap
+from pathlib import Path
 
 from .commands import Command
 from .loop_devices import LoopDevice, mount
@@ -27,7 +28,7 @@ def corrupt(cluster, osd, data, offset):
     invert_block(cluster.path / f"osd.{osd}/block", data[offset : offset + BLOCK])
 
 
-def invert_block(path, block):
+def invert_block(path: Path, block: bytes) -> None:
     with open(path, "r+b") as file, mmap.mmap(file.fileno(), 0) as store:
         position = store.find(block)
         assert position >= 0, f"{path} does not have the block"

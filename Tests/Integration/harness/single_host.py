@@ -1,5 +1,7 @@
 """A cluster of one `nacre up` on loopback."""
 
+from pathlib import Path
+
 from .commands import Command
 from .processes import TIMEOUT
 from .workspace import NACRE, SMALL_JOURNAL, Workspace
@@ -13,8 +15,8 @@ class SingleHost:
         self.path = workspace / directory
         self.options = options
         self.monitor, self.gateway, self.metrics = (workspace.address() for _ in range(3))
-        self.keyring = None
-        self.env = {"NACRE_MON": self.monitor}
+        self.keyring: Path | None = None
+        self.env: dict[str, object] = {"NACRE_MON": self.monitor}
         self.nacre = Command(workspace, NACRE, env=self.env)
 
     def up(self, *options: object, timeout: float = TIMEOUT) -> None:

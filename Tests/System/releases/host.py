@@ -61,7 +61,7 @@ class SampleHost(SingleHost):
         self.script("images.py", "fill", self.uri, export, writes)
 
     def content(self, image: str) -> bytes:
-        return self.rbd("export", "--no-progress", image, "-", text=False)
+        return bytes(self.rbd("export", "--no-progress", image, "-", text=False))
 
     def save(self, name: str, text: str) -> None:
         (self.workspace / name).write_text(text)

@@ -4,12 +4,14 @@ Unit tests with "Pinned" in their names have the formats that need other hosts, 
 mode, slow OSDs, stale sessions and the webhook.
 """
 
+import functools
 import json
 import random
 import signal
 import types
+from typing import Any
 
-import nbd
+import nbd  # type: ignore[import]
 import pytest
 from harness.compression import enable_compression, pool_statistics, wait_until_compressed
 from harness.csi import Driver
@@ -71,14 +73,14 @@ def add_damage(host: SampleHost) -> None:
     host.process.child.send_signal(signal.SIGSEGV)
     host.process.wait()
     host.start()
-    wait_until("the crash is reported", lambda: nacre.json("crash", "ls"))
+    wait_until("the crash is reported", lambda: len(nacre.json("crash", "ls")))
     host.process.stop()
     nacre("osd", "store", "export", store, "--pgid", pg, "--file", "pg.export")
     invert_block(store / "block", doomed)
     host.start()
     nacre("osd", "pool", "repair", "single")
     wait_until("the block is unfound", lambda: "single/damaged" in nacre("pg", "list-unfound", pg))
-    wait_until("it is given up", lambda: nacre("pg", "mark-unfound-lost", pg, "delete"))
+    wait_until("it is given up", lambda: nacre.succeeds("pg", "mark-unfound-lost", pg, "delete"))
 
 
 def check_lost_block(host: SampleHost) -> None:
@@ -128,8 +130,11 @@ def add_compression(host: SampleHost) -> None:
 
 def check_compression(host: SampleHost) -> None:
     assert_no_differences(host.script("images.py", "compare", host.uri, "compressed.json"))
+    wait_until(
+        "the pools report their savings",
+        lambda: all(pool_statistics(host.nacre, pool)["compress_under_bytes"] > MIB for pool in COMPRESSED_POOLS),
+    )
     for pool in COMPRESSED_POOLS:
-        wait_until(f"{pool} has savings", lambda p=pool: pool_statistics(host.nacre, p)["compress_under_bytes"] > MIB)
         host.fill(f"{pool}/disk", 10)
         host.rbd("snap", "rm", f"{pool}/disk@s")
     host.nacre("config", "set", "osd", "osd_compression_delay", 1)
@@ -170,7 +175,8 @@ def add_nvme(host: SampleHost) -> None:
     """The first host has an active path to a shared image. The second one has a snapshot, and two keys."""
     host.rbd("create", "--size", "1M", "--image-shared", "shared")
     host.rbd("attachment", "add", "--nvme", host_nqn(1), "shared")
-    (line,) = wait_until("the gateway is known", lambda: connect_lines(host.nacre("nvme", "setup", host_nqn(1))))
+    setup = host.nacre.extended("nvme", "setup", host_nqn(1))
+    (line,) = wait_until("the gateway is known", lambda: list(connect_lines(setup())))
     host.connections.append(disk := Controller(host.workspace, host.nvme, line.subsystem, line.host))
     retrying(lambda: disk.write(0, b"n" * BLOCK))
     host.rbd("snap", "create", "shared@s")
@@ -321,7 +327,8 @@ def open_dashboard(host: SampleHost) -> Client:
     host.nacre("dashboard", "enable", "--port", port)
     host.save("dashboard.pem", host.nacre("dashboard", "certificate"))
     server = types.SimpleNamespace(host=address, port=int(port), certificate=host.workspace / "dashboard.pem")
-    login = wait_until("the dashboard listens", lambda: Client(server).attempt_login("anna"), ignored=(OSError,))
+    attempt = functools.partial(Client(server).attempt_login, "anna")
+    login: Any = wait_until("the dashboard listens", attempt, ignored=(OSError,))
     assert login.status == 200, login.body
     return Client(server, login.json["token"])
 
@@ -340,8 +347,11 @@ def check_dashboard(host: SampleHost) -> None:
     assert any(line.get("pool") == "lz4" for line in lines), "log lines have lost their pool"
     assert any(line.get("user") == "anna" for line in lines), "log lines have lost their user"
     dashboard = open_dashboard(host)
-    notes = wait_until("it is read", lambda: dashboard.get("/api/image", name="rbd/vm1")["last_backups"].get("value"))
-    assert [note.get("name") for note in notes] == ["second"], "the note of a backup is gone"
+
+    def last_backups() -> list[str]:
+        return [note["name"] for note in dashboard.get("/api/image", name="rbd/vm1")["last_backups"].get("value", [])]
+
+    assert wait_until("the note of a backup is read", last_backups) == ["second"]
     assert "sample.invalid" in host.nacre("dashboard", "status"), "the certificate has lost a name"
 
 

@@ -141,6 +141,7 @@ def kill_during_recovery(host: SampleHost) -> None:
     host.nacre("osd", "pool", "set", "rbd", "pg_num", 128)
     host.nacre("osd", "in", 3)
     wait_until("copies move", is_recovering, longest_pause=0.05)
+    assert host.second_mds
     kill_all([host.process, host.second_mds])
 
 
