@@ -167,7 +167,7 @@ import Wire
         let paused = try #require(Handshake().machine.paused)
         state.handshakes = [.init(socket(9, unread: ByteBuffer(bytes: [1, 2])), paused.progress)]
         #expect(try HandedState(decoding: state.encoded, descriptors: state.descriptors) == state)
-        #expect(Checksum.crc32c(state.encoded) == 9004)
+        #expect(Checksum.crc32c(state.encoded) == 0xd876_7794)
     }
 
     @Test func newerAndIncompleteStatesAreRefused() throws {

@@ -1,7 +1,6 @@
 import CRUSH
 import ClusterMap
 import Monitor
-import Reports
 import Testing
 import Wire
 
