@@ -91,6 +91,14 @@ def test_key_for_an_isolated_subvolume_reaches_no_other_name_or_data(files):
         files.clients.ceph.refused(*key, "fs", "subvolume", "ls", "files", status=errno.EACCES)
 
 
+def test_removal_is_silent_and_ends_the_grants(files):
+    subvolume = files.cluster.nacre.extended("fs", "subvolume")
+    subvolume("create", files.name, "brief")
+    subvolume("authorize", files.name, "brief", "visitor")
+    assert subvolume("rm", files.name, "brief") == ""
+    files.cluster.nacre.refused("auth", "get", "client.visitor", status=errno.ENOENT)
+
+
 def test_calls_of_ceph_csi(files):
     caps = ("mon", "allow r", "mgr", "allow rw", "osd", "allow rw tag cephfs metadata=*")
     files.cluster.nacre("auth", "get-or-create", "client.csi", *caps, "-o", "csi.keyring")

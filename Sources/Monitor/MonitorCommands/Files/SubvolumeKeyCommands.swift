@@ -107,7 +107,7 @@ package enum SubvolumeKeyCommands {
     ) throws(CommandFailure) -> CommandResult {
         let removed = try subvolume(arguments, draft.records)
         if !arguments.flag("retain_snapshots") { revokeGrants(&draft) { $0 == removed } }
-        return CommandResult("")
+        return CommandResult(CephReport(JSONText(json: ""), text: ""))
     }
 
     static func revokeGrants(_ draft: inout MapDraft, where isRemoved: (_ subvolume: Name) -> Bool) {
