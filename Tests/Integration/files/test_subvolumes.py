@@ -91,8 +91,9 @@ def test_key_for_an_isolated_subvolume_reaches_no_other_name_or_data(files):
         files.clients.ceph.refused(*key, "fs", "subvolume", "ls", "files", status=errno.EACCES)
 
 
+@pytest.mark.only_nacre("Ceph keeps the grants")
 def test_removal_is_silent_and_ends_the_grants(files):
-    subvolume = files.cluster.nacre.extended("fs", "subvolume")
+    subvolume = files.fs.extended("subvolume")
     subvolume("create", files.name, "brief")
     subvolume("authorize", files.name, "brief", "visitor")
     assert subvolume("rm", files.name, "brief") == ""
