@@ -15,7 +15,7 @@ import nbd  # type: ignore[import]
 import pytest
 from harness.compression import enable_compression, pool_statistics, wait_until_compressed
 from harness.csi import Driver
-from harness.dashboard import PASSWORD, Client
+from harness.dashboard import PASSWORD, Client, change
 from harness.disks import KIB, MIB, assert_same
 from harness.erasure import ErasurePool, Pool
 from harness.images import connect
@@ -207,15 +207,16 @@ def add_volumes(host: SampleHost) -> None:
     snapshot = volumes.snapshot(deleted, "kept")
     volumes.detach(deleted)
     volumes.delete(deleted)
-    host.save("volumes.json", json.dumps([new, volumes.attach(new), snapshot]))
+    host.save("volumes.json", json.dumps([new, deleted, volumes.attach(new), snapshot]))
     volumes.controller.stop()
 
 
 def check_volumes(host: SampleHost) -> None:
     """Kubernetes has stored the ids."""
     volumes = Volumes(Driver(host.workspace, host, "controller"), "rbd")
-    new, attachment, snapshot = host.load("volumes.json")
-    assert (volumes.listed(), volumes.snapshots()) == ([new], [snapshot]), "other volumes or snapshots are listed"
+    new, deleted, attachment, snapshot = host.load("volumes.json")
+    assert new in volumes.listed() and snapshot in volumes.snapshots(), "a volume or a snapshot is not listed"
+    assert deleted not in volumes.listed(), "a deleted volume is listed"
     assert (volumes.create("new", kind="ext4"), volumes.attach(new)) == (new, attachment), "a repeated call differs"
     assert "nacre_unformatted" in header_keys(host, "new") and can_write(host, f"new@@attachment={attachment}")
     assert "nacre_unformatted" not in header_keys(host, "new"), "a volume with data may be formatted"
@@ -338,7 +339,7 @@ def add_dashboard(host: SampleHost) -> None:
     host.save("password", PASSWORD)
     host.nacre("dashboard", "user", "set", "anna", "client.admin", "-i", "password")
     host.nacre("dashboard", "enable", "--port", host.workspace.address().split(":")[1], "--hostname", "sample.invalid")
-    open_dashboard(host)
+    change(open_dashboard(host), "image/create", image="rbd/by-anna", size="1M")
     host.nacre("dashboard", "disable")
 
 
