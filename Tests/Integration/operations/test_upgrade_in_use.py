@@ -314,9 +314,9 @@ def test_hosts_go_forward_back_and_forward_while_all_is_in_use(workspace, hosts,
     cluster.scrub()
     cluster.finish()
     assert first.nacre.json("crash", "ls") == []
-    for number, system in enumerate(cluster.systems):
-        system.systemctl("stop", f"nacre-osd@{number}")
-        system.nacre("osd", "store", "fsck", f"/var/lib/nacre/osd.{number}")
+    for system in cluster.systems:
+        system.systemctl("stop", "nacre-osd@0")
+        system.nacre("osd", "store", "fsck", "/var/lib/nacre/osd.0")
 
 
 def use_level_11(cluster):
@@ -329,10 +329,11 @@ def use_level_11(cluster):
         wait_until(f"{pool} is compressed", lambda p=pool: pool_statistics(nacre, p)["compress_under_bytes"])
 
     # This OSD gets only the blocks that it has missed.
-    second.systemctl("stop", "nacre-osd@1")
+    second.systemctl("stop", "nacre-osd@0")
+    wait_for_check(nacre, "OSD_DOWN")
     for client in cluster.clients.values():
         client.wait_for_progress()
-    second.systemctl("start", "nacre-osd@1")
+    second.systemctl("start", "nacre-osd@0")
     wait_until_healthy(first)
 
     # The gateway now keeps its connections.
