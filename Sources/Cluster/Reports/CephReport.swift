@@ -15,6 +15,9 @@ package struct CephReport: ReadableReport, Hashable, Sendable {
         (json, plain, self.note) = (value.json, text, note)
     }
 
+    /// The reply of a command that prints nothing.
+    package static let empty = CephReport(JSONText(json: ""), text: "")
+
     package var text: String { plain ?? pretty }
 
     /// The JSON, pretty-printed.

@@ -114,7 +114,7 @@ extension MetadataCore {
             commands.results.append(
                 .init(
                     id: id, errno: error?.errno ?? 0, message: message,
-                    report: report ?? CephReport(JSONText(json: ""), text: "")))
+                    report: report ?? CephReport.empty))
             environment.requestBeacon()
         }
     }

@@ -93,7 +93,7 @@ package enum SubvolumeKeyCommands {
             // Manila looks for the text "doesn't exist".
             throw CommandFailure(ENOENT, "a grant of \(name) for this subvolume doesn't exist")
         }
-        var result = CommandResult(CephReport(JSONText(json: ""), text: ""))
+        var result = CommandResult(CephReport.empty)
         if names == draft.records.entity(name)?.capabilities["mds"] {
             result.message = "the rights of \(name) were changed by hand: check them"
         }
@@ -107,7 +107,7 @@ package enum SubvolumeKeyCommands {
     ) throws(CommandFailure) -> CommandResult {
         let removed = try subvolume(arguments, draft.records)
         if !arguments.flag("retain_snapshots") { revokeGrants(&draft) { $0 == removed } }
-        return CommandResult(CephReport(JSONText(json: ""), text: ""))
+        return CommandResult(CephReport.empty)
     }
 
     static func revokeGrants(_ draft: inout MapDraft, where isRemoved: (_ subvolume: Name) -> Bool) {
