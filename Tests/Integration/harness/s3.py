@@ -22,6 +22,10 @@ FUTURE = datetime(2099, 1, 1, tzinfo=UTC)
 PAST = datetime(2020, 1, 1, tzinfo=UTC)
 
 
+def s3_url(host):
+    return f"http://{host.address}:7480"
+
+
 def s3_client(url, key, signature="s3v4", region="us-east-1", retries=0, certificate=None):
     os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
     config = Config(signature_version=signature, retries={"max_attempts": retries}, read_timeout=TIMEOUT, proxies={})

@@ -15,7 +15,7 @@ from harness.erasure import ErasurePool, Pool
 from harness.health import RECOVERY_TIMEOUT, REPORT_INTERVAL, wait_for_check
 from harness.nvme import connect_lines, host_nqn
 from harness.processes import CommandError, wait_until
-from harness.s3 import s3_client
+from harness.s3 import s3_client, s3_url
 from harness.verifying.disks import CHUNK, NBD, DiskClient, Librbd, NVMe
 from harness.verifying.objects import S3, Files, ObjectClient
 from harness.writers import Machine
@@ -41,10 +41,6 @@ REPORTS = (
 def configure(system, *options, automatic=False):
     words = " ".join(("--journal-size 64M --busy-poll 0 --s3-listen", f"{system.address}:7480", *options))
     (system.root / "etc/default/nacre").write_text(f"NACRE_UP_OPTIONS={words}\n" + "NACRE_UPGRADE=yes\n" * automatic)
-
-
-def s3_url(system):
-    return f"http://{system.address}:7480"
 
 
 def create_bucket(system):

@@ -9,8 +9,7 @@ import time
 from ..backups import s3_options
 from ..health import RECOVERY_TIMEOUT, REPORT_INTERVAL
 from ..processes import wait_until
-from ..s3 import s3_client
-from .deployment import s3_url
+from ..s3 import s3_client, s3_url
 from .work import POOLS
 
 KEPT = 3

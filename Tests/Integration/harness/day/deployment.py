@@ -24,10 +24,6 @@ SETTINGS = (
 )
 
 
-def s3_url(host):
-    return f"http://{host.address}:7480"
-
-
 class Deployment:
     """Each host has its own kind of trouble, so that most daemons run from the beginning to the end.
 

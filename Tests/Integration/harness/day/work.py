@@ -4,11 +4,10 @@ import contextlib
 from functools import partial
 
 from ..nvme import connect_lines, host_nqn
-from ..s3 import s3_client
+from ..s3 import s3_client, s3_url
 from ..verifying.disks import NBD, DiskClient, Librbd, NVMe
 from ..verifying.objects import S3, Files, ObjectClient, Swift
 from ..verifying.virtio import VhostUser
-from .deployment import s3_url
 
 # The type and the compression of each pool of images.
 POOLS = {
