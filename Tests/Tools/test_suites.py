@@ -174,9 +174,14 @@ def test_recorded_suites_follow_their_builds(chosen, expected):
 
 def test_record_keeps_the_last_pass_and_names_a_later_failure():
     passed, failed = (judge(SMALL[2], status, 1, Output("3 passed, 0 failed\n"), False) for status in (0, 1))
-    entry = record.Entry().after(passed, "aaa", "day 1").after(failed, "bbb", "day 2")
-    assert entry == record.Entry(1, "aaa", "day 1", 3, problem="failed at bbb: exit status 1")
-    assert entry.after(passed, "ccc", "day 3") == record.Entry(2, "ccc", "day 3", 3)
+    entry = record.Entry().after(passed, "0.1", "aaa", "day 1").after(failed, "0.2", "bbb", "day 2")
+    assert entry == record.Entry(1, "0.1", "aaa", "day 1", 3, problem="failed at bbb: exit status 1")
+    assert entry.after(passed, "0.2", "ccc", "day 3") == record.Entry(2, "0.2", "ccc", "day 3", 3)
+
+
+@pytest.mark.parametrize("heading", ["0.12", "Unreleased: 0.12, level 12"])
+def test_record_names_the_newest_release_of_the_changelog(heading):
+    assert record.current_release(f"# Changelog\n\nRelease 0.1\n\n## {heading}\n\n## 0.11\n") == "0.12"
 
 
 def test_slice_needs_two_passes():

@@ -73,11 +73,12 @@ def add_to_record(result: Result, commit: str) -> None:
     if committed_head() != commit:
         refuse(f"{result.suite.name} is not recorded: the checkout has moved from {commit} during the run")
     today = datetime.datetime.now(datetime.UTC).date().isoformat()
+    name, release = result.suite.name, record.current_release((TOP / "CHANGELOG.md").read_text())
     # Another tools/test may be running.
     with (TOP / ".build/record.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         entries = record.load()
-        entries[result.suite.name] = entries.get(result.suite.name, record.Entry()).after(result, commit, today)
+        entries[name] = entries.get(name, record.Entry()).after(result, release, commit, today)
         record.save(entries)
         page.PAGE.write_text(page.text(entries, table.load()))
 

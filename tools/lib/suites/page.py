@@ -22,13 +22,13 @@ Other projects wrote these tests for Ceph, S3 and file systems. A suite passes i
 below. Cases that are left out do not count as failed. The passes of pjdfstest include the cases that it expects to fail
 on Linux.
 
-| suite | tests | version | passed | failed | commit | date | note |
+| suite | tests | version | passed | failed | release and commit | date | note |
 |---|---|---|---|---|---|---|---|
 """
 OWN_HEAD = """
 ## Nacre's own suites
 
-| suite | tier | passed | commit | date | note |
+| suite | tier | passed | release and commit | date | note |
 |---|---|---|---|---|---|
 """
 
@@ -82,7 +82,8 @@ def row(*cells: object) -> str:
 
 
 def last_pass(entry: Entry) -> tuple[str, str, str]:
-    return entry.commit, entry.date, entry.problem or ("" if entry.passes else "not run")
+    revision = f"{entry.release} {entry.commit}".strip()
+    return revision, entry.date, entry.problem or ("" if entry.passes else "not run")
 
 
 def sections(record: Record, suites: list[Suite]) -> Iterator[str]:

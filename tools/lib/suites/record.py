@@ -1,6 +1,7 @@
 """The last complete pass of each suite."""
 
 import json
+import re
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Self
@@ -17,6 +18,7 @@ PASSES_OF_A_SLICE = 2
 class Entry:
     # How many passes were recorded. The fields up to `version` describe the last one.
     passes: int = 0
+    release: str = ""
     commit: str = ""
     date: str = ""
     passed: int = 0
@@ -26,16 +28,21 @@ class Entry:
     # What became of the last attempt, if it was no pass.
     problem: str = ""
 
-    def after(self, result: Result, commit: str, date: str) -> Self:
+    def after(self, result: Result, release: str, commit: str, date: str) -> Self:
         if result.verdict != Verdict.PASSED:
             return replace(self, problem=f"{result.verdict} at {commit}: {result.reason}")
         output = result.output
         return type(self)(
-            self.passes + 1, commit, date, output.passed, output.failed, len(output.skipped), output.version
+            self.passes + 1, release, commit, date, output.passed, output.failed, len(output.skipped), output.version
         )
 
 
 Record = dict[str, Entry]
+
+
+def current_release(changelog: str) -> str:
+    """The release that a checkout is, or will become."""
+    return str(re.findall(r"^## \D*([\d.]+)", changelog, re.MULTILINE)[0])
 
 
 def load() -> Record:
