@@ -6,6 +6,7 @@ import time
 from ..disks import MIB, random_bytes
 from ..health import RECOVERY_TIMEOUT, REPORT_INTERVAL
 from ..processes import wait_until
+from .work import ABSENT_IMAGE
 
 LOST_OSD = {"OSD_DOWN", "PG_DEGRADED", "PG_AVAILABILITY"}
 LOST_HOST = LOST_OSD | {"OSD_HOST_DOWN", "MON_DOWN", "GATEWAY_DOWN", "FS_DEGRADED"}
@@ -24,6 +25,9 @@ class Fault:
 
     def __str__(self):
         return type(self).__name__
+
+    def explains(self, check, details):
+        return check == self.symptom or check in self.side_effects
 
     def present(self):
         """A context in which the fault lasts."""
@@ -75,7 +79,16 @@ class LostHost(Fault):
     symptom, side_effects, is_host_away = "MON_DOWN", LOST_HOST, True
 
 
-class PulledCable(LostHost):
+class SilentWriter(LostHost):
+    """Snapshots of the image that this host has open wait until its watch expires. A new primary restarts that wait."""
+
+    def explains(self, check, details):
+        if check in ("SNAP_SCHEDULE_FAILED", "BACKUP_FAILED"):
+            return all(ABSENT_IMAGE in line for line in details)
+        return super().explains(check, details)
+
+
+class PulledCable(SilentWriter):
     # Its gateway reports this when it is back.
     side_effects = LOST_HOST | {"CLIENT_REQUESTS_WAIT"}
 
@@ -86,7 +99,7 @@ class PulledCable(LostHost):
         self.system.host.reconnect()
 
 
-class FrozenHost(LostHost):
+class FrozenHost(SilentWriter):
     """Its kernel still answers."""
 
     side_effects = LOST_HOST | {"CLIENT_REQUESTS_WAIT", "OSD_SLOW"}

@@ -44,7 +44,7 @@ class HealthWatch:
             say(f"health: {' '.join(checks) or 'OK'}")
         self.last = checks
         for name, details in checks.items():
-            if not fault or name not in {fault.symptom, *fault.side_effects}:
+            if not fault or not fault.explains(name, details):
                 self.findings.add(f"{name} with the fault {fault}", details[:3])
             elif name in BLAMING and any(SUBJECT.search(line)[0] in self.bystanders for line in details):
                 self.findings.add(f"{name} blames others for {fault}", details)

@@ -17,6 +17,8 @@ POOLS = {
     "coded-zstd": ("erasure", "zstd"),
     "mirrored": ("replicated", "zstd"),
 }
+# The image whose gateway is cut off or frozen.
+ABSENT_IMAGE = "plain/nbd"
 
 
 class Work:
@@ -52,7 +54,7 @@ class Work:
     def _images(self):
         hosts = self.deployment
         for image, connector in {
-            "plain/nbd": partial(self._nbd, hosts.absent),
+            ABSENT_IMAGE: partial(self._nbd, hosts.absent),
             "coded-zstd/nbd": partial(self._nbd, hosts.lossy),
             "mirrored/nbd": partial(self._nbd, hosts.steady),
             "lz4/vhost-user": partial(self._vhost_user, hosts.slow),
