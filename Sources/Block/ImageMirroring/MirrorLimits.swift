@@ -22,6 +22,8 @@ package enum MirrorLimits {
     static let heartbeatSeconds = 10
     /// A service or site that has been silent for this long counts as down.
     package static let silenceSeconds: UInt64 = 30
+    /// A service that has had no reply from its own site for this long was suspended or cut off.
+    static let interruptionSeconds: UInt64 = 15
     /// A service that has been silent for this long is forgotten.
     static let forgetSeconds: UInt64 = 86_400
     /// The interval between reconciliations of an unchanged image, and the shorter interval after a failure.

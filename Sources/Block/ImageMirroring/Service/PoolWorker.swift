@@ -18,6 +18,7 @@ package final class PoolWorker: Sendable {
         var remote: (site: any MirrorSite, entries: [UniqueID: MirrorDirectory.Entry], time: UInt64)?
         /// When a copy has last received data.
         var lastData: UInt64 = 0
+        var localContact = LocalContact()
         var peerProblem = ""
         var witnessProblem = ""
         /// True while this site must contact the other site before it allows writes.
@@ -121,12 +122,10 @@ package final class PoolWorker: Sendable {
         }
     }
 
-    /// True if the other site has neither answered nor sent data for a while. Data counts too, because a busy link
-    /// delays answers.
-    private var isPeerSilent: Bool {
-        directory.age(of: state.withLock { max($0.remote?.time ?? started, $0.lastData) })
-            >= MirrorLimits.silenceSeconds
-    }
+    /// When the other site has last answered or sent data. Data counts too, because a busy link delays answers.
+    private var lastPeerContact: UInt64 { state.withLock { max($0.remote?.time ?? started, $0.lastData) } }
+
+    private var isPeerSilent: Bool { directory.age(of: lastPeerContact) >= MirrorLimits.silenceSeconds }
 
     private func pollPeer() async {
         guard let peer = state.withLock({ $0.link?.peer }) else { return state.withLock { $0.remote = nil } }
@@ -160,12 +159,13 @@ package final class PoolWorker: Sendable {
         } catch { state.withLock { $0.peerProblem = error.description } }
     }
 
-    private func syncWitnessFences() async {
+    private func syncWitnessFences() async throws {
         guard let witness = state.withLock({ $0.link?.witness }), let address = witness.token?.address else {
             return state.withLock { ($0.fences[true], $0.witnessProblem) = (nil, "") }
         }
+        // A failure at this site is no problem of the witness.
+        let ids = Array(try await directory.entries().keys)
         do throws(RBDError) {
-            let ids = Array(try await directory.entries().keys)
             let fences = try await sites.network.requestFences(.askWitness(witness.enrolment, ids), at: address)
             state.withLock { ($0.fences[true], $0.witnessProblem) = (fences, "") }
             // A witness that was restored from a backup may have lost fences, so send it the missing ones.
@@ -187,7 +187,8 @@ package final class PoolWorker: Sendable {
             hasher.combine(try await directory.schedules())
             hasher.combine(link.witness)
             let settings = hasher.finalize(), remote = remote
-            let (all, known) = state.withLock { state in
+            let (all, known) = state.withLock { [now] state in
+                state.localContact.recordReply(at: now)
                 (state.link, state.services, state.listingError) = (link, services, nil)
                 return (state.fences.values.flatMap(\.self), state.remote?.entries ?? [:])
             }
@@ -246,7 +247,7 @@ package final class PoolWorker: Sendable {
     // MARK: Health
 
     /// The problems and metrics to report to the monitors. `isSpaceShort` is called only while a primary's copy lags.
-    func healthReport(isSpaceShort: () async -> Bool) async -> (
+    package func healthReport(isSpaceShort: () async -> Bool) async -> (
         problems: [ServiceReport.Problem], samples: [ServiceReport.Sample], bytes: UInt64
     ) {
         let (now, poolName) = (now, images.pool.name)
@@ -254,7 +255,7 @@ package final class PoolWorker: Sendable {
         var problems = state.enablingProblems.map { ServiceReport.Problem(.mirrorFailed, $0) }
         var (samples, isWaiting): ([ServiceReport.Sample], Bool) = ([], false)
         if let link = state.link, let peer = link.peer {
-            if isPeerSilent {
+            if state.localContact.seconds(after: lastPeerContact) >= MirrorLimits.silenceSeconds {
                 let reason = state.peerProblem.isEmpty ? "" : ": \(state.peerProblem)"
                 problems.append(.init(.mirrorPeerAway, "\(poolName): \(peer.name) does not answer\(reason)"))
                 let hasWitness = link.witness.token != nil
