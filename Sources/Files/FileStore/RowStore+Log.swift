@@ -18,6 +18,8 @@ struct LogState {
     /// The newest batch that `whenDurable` must wait for. This batch might still be unsent.
     var awaited: UInt64 = 0
     var lastSendTime: UInt64 = 0
+    /// When the first of `bytes` was sent.
+    var firstSendTime: UInt64 = 0
 
     mutating func add(_ key: Bytes, _ value: Bytes?) {
         pending.updateValue(value, forKey: key)
@@ -45,6 +47,9 @@ package struct Lease {
 extension RowStore {
     /// A checkpoint starts when the log has been idle for this long.
     private static let idleMilliseconds: UInt64 = 5000
+    /// A checkpoint also starts when the log is this old. Under a light, steady load, the log is neither idle nor full
+    /// for hours, and all changed keys would stay in memory.
+    private static let maxLogAgeMilliseconds: UInt64 = 300_000
     /// Lazy changes are written when the log has been idle for this long.
     private static let lazyCommitMilliseconds: UInt64 = 100
 
@@ -56,8 +61,9 @@ extension RowStore {
             held.removeFirst().action()
         }
         let pause = environment.nowMilliseconds - log.lastSendTime
-        let isIdle = log.bytes > 0 && pause >= Self.idleMilliseconds
-        let isDue = isIdle || log.bytes >= limits.logBytes || changedLeafBytes >= limits.changedLeafBytes
+        let age = environment.nowMilliseconds - log.firstSendTime
+        let isStale = log.bytes > 0 && (pause >= Self.idleMilliseconds || age >= Self.maxLogAgeMilliseconds)
+        let isDue = isStale || log.bytes >= limits.logBytes || changedLeafBytes >= limits.changedLeafBytes
         if log.sent == log.durable, !log.pending.isEmpty,
             log.awaited > log.sent || pause >= Self.lazyCommitMilliseconds || isDue || isBackedUp
         {
@@ -71,6 +77,7 @@ extension RowStore {
         precondition(log.sent == log.durable, "batch \(log.sent) is still in flight")
         let (batch, now) = (log.takeBatch(), environment.nowMilliseconds)
         let steps: [ObjectOperation] = [.tryWhenFull, .write(offset: UInt64(log.offset), data: batch)]
+        if log.bytes == 0 { log.firstSendTime = now }
         (log.offset, log.bytes) = (log.offset + batch.count, log.bytes + batch.count)
         (log.sent, log.lastSendTime) = (log.sent + 1, now)
         environment.perform(steps, onMetadata: logObject(log.number)) { [self] errno, _ in

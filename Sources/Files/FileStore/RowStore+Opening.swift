@@ -82,6 +82,7 @@ extension RowStore {
                 markDirty(of: key, in: leaf, existed: replace(key, with: value, in: leaf) != nil)
             }
             log.lastSendTime = environment.nowMilliseconds
+            log.firstSendTime = log.lastSendTime
             removeGarbage()
             done()
         }

@@ -27,6 +27,23 @@ import Wire
         #expect(world.blocklist == [writer.address])
     }
 
+    @Test func steadyLightLoadGetsACheckpointAfterFiveMinutes() throws {
+        world.limits.store = RowStoreLimits()
+        world.startServer()
+        let client = world.addClient()
+        func logs(afterWritingFor seconds: UInt64) throws -> Set<String> {
+            let end = world.now + seconds * 1000
+            while world.now < end {
+                _ = try write(client, at: 0, to: "file-\(world.nextNumber())")
+                world.run(seconds: 3)
+            }
+            return Set(world.metadata.keys.filter { $0.hasPrefix("log.") })
+        }
+        let first = try logs(afterWritingFor: 10)
+        #expect(try !first.isEmpty && logs(afterWritingFor: 270) == first)
+        #expect(try logs(afterWritingFor: 40).isDisjoint(with: first))
+    }
+
     @Test func clientThatDiesWhileItsLinkIsPausedIsEvicted() throws {
         let (writer, reader) = (world.addClient(), world.addClient())
         _ = try write(writer, at: 0, to: "file")
