@@ -55,7 +55,7 @@ class Day:
         self.findings.repeat(self.copies.check_next, 10)
 
     def run_half(self, faults, seconds):
-        """Returns what the daemons use at its end."""
+        """Returns what the daemons use at its end, apart from PG logs."""
         start, period = time.time(), seconds / (len(faults) + 1)
         for number, fault in enumerate(faults, 1):
             with self.findings.collected(f"the repair of {fault}"), self.watch.expecting(fault):
@@ -67,7 +67,8 @@ class Day:
         self._check_services(since=rest)
         sleep_until(rest + period)
         self._check_restarts()
-        return self.resources.floors(since=rest)
+        floors, logs = self.resources.floors(since=rest), self.deployment.pg_logs()
+        return {daemon: usage.without(logs.get(daemon, 0)) for daemon, usage in floors.items()}
 
     def end(self):
         for client in self.work.clients:

@@ -9,7 +9,7 @@ from ..faults import PacketLoss, SlowDisk
 from ..hosts import Hosts
 from ..installation import wait_until_whole
 from ..sites import Site
-from .resources import build_heap_probe
+from .resources import build_heap_probe, pg_log_kib
 
 # What takes hours or days by default happens several times in an hour. The caches are as small as they can be.
 SETTINGS = (
@@ -76,6 +76,11 @@ class Deployment:
         (self.steady.root / name).touch(0o600)
         (self.steady.root / name).write_bytes(content)
         return f"/{name}"
+
+    def pg_logs(self):
+        """The KiB that PG logs may take, by daemon."""
+        logs = {(system.name, "osd"): pg_log_kib(self.nacre, system.only_osd()) for system in self.systems}
+        return logs | {(self.remote.host.name, "up"): pg_log_kib(self.remote.nacre)}
 
     def daemons(self):
         """The pid of each daemon, by host and kind. This runs nothing on the hosts, which may be frozen."""

@@ -17,11 +17,18 @@ class Usage(NamedTuple):
     descriptors: int
     threads: int
 
+    def without(self, kib):
+        return self._replace(heap_kib=self.heap_kib - kib, resident_kib=self.resident_kib - kib)
+
 
 # By how much two equal periods may differ.
 NOISE = Usage(heap_kib=1024, resident_kib=16384, descriptors=0, threads=0)
 # One daemon of such a kind leads or works, and faults move that role to another one.
 TAKING_TURNS = ("mon", "mds", "backup", "mirror")
+# The most writes that a PG remembers, and the memory for each. An hour of light load does not fill these logs.
+LOGGED_WRITES, BYTES_PER_WRITE = 4096 + 3000, 160
+# Dispatch starts and ends workers as it needs them. Only those beyond this number count.
+IDLE_WORKERS = os.cpu_count() + 2
 
 
 def build_heap_probe(workspace):
@@ -39,9 +46,21 @@ def measure(pid):
         resident = re.search(r"RssAnon:\s*(\d+)", (process / "status").read_text())
         # The kernel starts and ends the workers of io_uring.
         threads = sum(not name.startswith("iou-") for name in names)
+        threads -= min(IDLE_WORKERS, sum("-qos" in name for name in names))
         # RocksDB keeps its tables open, and their number rises and falls with compactions.
         descriptors = sum(not os.readlink(file).endswith(".sst") for file in (process / "fd").iterdir())
         return heap and resident and Usage(int(heap[1]), int(resident[1]), descriptors, threads)
+
+
+def pg_log_kib(nacre, osd=None):
+    """The memory that the PG logs of one OSD may take, or those of all."""
+    writes = sum(
+        min(LOGGED_WRITES, int(pg["version"].partition("'")[2]))
+        for pg in nacre.json("pg", "ls")["pg_stats"]
+        for member in pg["acting"]
+        if osd in (None, member)
+    )
+    return writes * BYTES_PER_WRITE // 1024
 
 
 class Resources:
