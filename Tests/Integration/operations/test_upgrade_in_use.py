@@ -311,8 +311,9 @@ def test_hosts_go_forward_back_and_forward_while_all_is_in_use(workspace, hosts,
     cluster.finish()
     assert first.nacre.json("crash", "ls") == []
     for system in cluster.systems:
-        system.systemctl("stop", "nacre-osd@0")
-        system.nacre("osd", "store", "fsck", "/var/lib/nacre/osd.0")
+        osd = system.only_osd()
+        system.systemctl("stop", f"nacre-osd@{osd}")
+        system.nacre("osd", "store", "fsck", f"/var/lib/nacre/osd.{osd}")
 
 
 def use_level_11(cluster):
@@ -325,11 +326,12 @@ def use_level_11(cluster):
         wait_until(f"{pool} is compressed", lambda p=pool: pool_statistics(nacre, p)["compress_under_bytes"])
 
     # This OSD gets only the blocks that it has missed.
-    second.systemctl("stop", "nacre-osd@0")
+    unit = f"nacre-osd@{second.only_osd()}"
+    second.systemctl("stop", unit)
     wait_for_check(nacre, "OSD_DOWN")
     for client in cluster.clients.values():
         client.wait_for_progress()
-    second.systemctl("start", "nacre-osd@0")
+    second.systemctl("start", unit)
     wait_until_healthy(first)
 
     # The gateway now keeps its connections.
