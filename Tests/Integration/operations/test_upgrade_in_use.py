@@ -311,9 +311,9 @@ def test_hosts_go_forward_back_and_forward_while_all_is_in_use(workspace, hosts,
     cluster.finish()
     assert first.nacre.json("crash", "ls") == []
     for system in cluster.systems:
-        osd = system.only_osd()
-        system.systemctl("stop", f"nacre-osd@{osd}")
-        system.nacre("osd", "store", "fsck", f"/var/lib/nacre/osd.{osd}")
+        system.systemctl("stop", f"nacre-osd@{system.only_osd()}")
+        # Release 0.10 has numbered the directories of each host from 0.
+        system.nacre("osd", "store", "fsck", "/var/lib/nacre/osd.0")
 
 
 def use_level_11(cluster):
