@@ -9,6 +9,7 @@
 
 // Present in programs that are linked with tcmalloc; tests are not.
 extern void MallocExtension_ReleaseFreeMemory(void) __attribute__((weak));
+extern void MallocExtension_ReleaseToSystem(size_t bytes) __attribute__((weak));
 
 // Unmaps code of the program and its libraries, much of which was only needed at startup. Code that runs again is
 // mapped again, from the page cache.
@@ -30,6 +31,10 @@ void nacre_memory_give_back(void) {
     if (MallocExtension_ReleaseFreeMemory) MallocExtension_ReleaseFreeMemory();
     else malloc_trim(0);
     dl_iterate_phdr(forget_code, NULL);
+}
+
+void nacre_memory_trim(size_t bytes) {
+    if (MallocExtension_ReleaseToSystem) MallocExtension_ReleaseToSystem(bytes);
 }
 
 // A variable of Swift's runtime, which reads it at each check.

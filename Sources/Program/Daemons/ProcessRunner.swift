@@ -168,6 +168,8 @@ package enum ProcessRunner {
         nacre_memory_give_back()
         try? await Task.sleep(for: .seconds(5))
         nacre_memory_give_back()
+        // The allocator would keep the peak of every recovery. The steps are small, because it holds a lock meanwhile.
+        while (try? await Task.sleep(for: .seconds(5))) != nil { nacre_memory_trim(4 << 20) }
     }
 }
 

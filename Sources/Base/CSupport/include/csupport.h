@@ -24,6 +24,9 @@ uint32_t nacre_crc32c(uint32_t crc, const void *data, size_t length);
 /// breakpoints.
 void nacre_memory_give_back(void);
 
+/// Returns about so many bytes of free heap to the system, if the program uses tcmalloc.
+void nacre_memory_trim(size_t bytes);
+
 /// Switches off Swift's exclusivity checks for the whole process, in code that was compiled with them, such as
 /// libraries.
 void nacre_trust_exclusivity(void);
