@@ -39,3 +39,8 @@ def pytest_exception_interact(node):
 
 def pytest_runtest_logfinish():
     faulthandler.cancel_dump_traceback_later()
+
+
+def pytest_sessionfinish(session):
+    """A failed test may leave an image open. When Python exits, librbd then waits for a cluster that is gone."""
+    faulthandler.dump_traceback_later(GRACE, exit=True, file=session.config.stash[UNCAPTURED_STDERR])
