@@ -43,4 +43,6 @@ def pytest_runtest_logfinish():
 
 def pytest_sessionfinish(session):
     """A failed test may leave an image open. When Python exits, librbd then waits for a cluster that is gone."""
-    faulthandler.dump_traceback_later(GRACE, exit=True, file=session.config.stash[UNCAPTURED_STDERR])
+    # A worker waits for the other workers, and the main process then ends it.
+    if not hasattr(session.config, "workerinput"):
+        faulthandler.dump_traceback_later(GRACE, exit=True, file=session.config.stash[UNCAPTURED_STDERR])
