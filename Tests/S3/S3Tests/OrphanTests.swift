@@ -42,6 +42,17 @@ import Wire
         }
     }
 
+    @Test func sweepJobRecoversSoonAfterAnOutage() async throws {
+        let fixture = try await Fixture(), start = ContinuousClock.now
+        var job = SweepJob(fixture.store)
+        fixture.index.begin(stopsBefore: 0)
+        await #expect(throws: S3Error.self) { try await job.step { start } }
+        fixture.index.begin()
+        await #expect(throws: S3Error.self) { try await job.step { start + .seconds(1) } }
+        try await job.step { start + .seconds(15) }
+        #expect(fixture.index.objects.names.contains("sweep"))
+    }
+
     @Test func usedUpContentIDRangeIsReleased() async throws {
         let fixture = try await Fixture()
         #expect(await fixture.ask("PUT", "/mails").status == 200)

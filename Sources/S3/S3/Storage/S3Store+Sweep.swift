@@ -8,29 +8,8 @@ import Wire
 extension S3Store {
     /// Sweeps periodically until the task is cancelled.
     package func runSweeps(among jobs: PeriodicJobs) async {
-        var last: (time: ContinuousClock.Instant, failure: S3Error?)?
-        await jobs.run("sweep", every: .seconds(1)) {
-            let period = min(S3Limits.sweepPeriod, await lifecycleDay / 2)
-            // Check several times per period, so that a sweep is never long overdue.
-            if last.map({ $0.time.duration(to: .now) >= .milliseconds(period / 4) }) ?? true {
-                await contentTracker.retryUncertainContent()
-                await reclaimer.reclaimForCluster()
-                let failure = await sweepIfDue(every: period)
-                if let failure { report("the sweep is incomplete: \(failure)") }
-                last = (.now, failure)
-            }
-            if let failure = last?.failure { throw failure }
-        }
-    }
-
-    /// Sweeps unless some gateway started a sweep recently. Returns the error, if any.
-    private func sweepIfDue(every period: UInt64) async -> S3Error? {
-        do throws(S3Error) {
-            if try await sweepSchedule.claimSweepIfDue(every: period) { try await sweep(isForced: false) }
-            return nil
-        } catch {
-            return error
-        }
+        var job = SweepJob(self)
+        await jobs.run("sweep", every: .seconds(1)) { try await job.step() }
     }
 
     /// Removes all garbage that is due, and the orphans of crashed gateways. `isAll` includes data that downloads may
