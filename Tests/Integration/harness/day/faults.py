@@ -85,6 +85,9 @@ class SilentWriter(LostHost):
     def explains(self, check, details):
         if check in ("SNAP_SCHEDULE_FAILED", "BACKUP_FAILED"):
             return all(ABSENT_IMAGE in line for line in details)
+        if check == "CLIENT_REQUESTS_FAIL":
+            # Its own daemons report this when it is back.
+            return all(self.system.name in line and line.endswith("timed out") for line in details)
         return super().explains(check, details)
 
 
