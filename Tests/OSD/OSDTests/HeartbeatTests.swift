@@ -83,6 +83,19 @@ import Wire
         #expect(osd.slowPeers.isEmpty)
     }
 
+    @Test func lateFirstReplyDoesNotMakeAPeerSlow() throws {
+        var history = try History(osds: 2, pools: [pool])
+        history.start()
+        history.start(member)
+        let osd = try LoneOSD(Disk())
+        osd.apply(history)
+        osd.tick()
+        answer(osd, after: 10, under: history.newest)
+        #expect(osd.slowPeers.isEmpty)
+        for _ in 0..<6 { answer(osd, after: 10, under: history.newest) }
+        #expect(osd.slowPeers == [member])
+    }
+
     @Test func osdThatWasCutOffDoesNotReportPeersAsSlow() throws {
         var history = try History(osds: 2, pools: [pool])
         history.start()

@@ -40,7 +40,7 @@ struct HeartbeatTable {
     /// Peers that answer late, the slowest first.
     var slowPeers: [OSDStatistics.SlowPeer] {
         let slow = peers.filter(\.value.delay.isSlow)
-            .map { OSDStatistics.SlowPeer(osd: $0.key, milliseconds: UInt32(min($0.value.delay.average ?? 0, 1e9))) }
+            .map { OSDStatistics.SlowPeer(osd: $0.key, milliseconds: UInt32(min($0.value.delay.average, 1e9))) }
         let sorted = slow.sorted { ($1.milliseconds, $0.osd) < ($0.milliseconds, $1.osd) }
         return Array(sorted.prefix(MonitorLimits.slowPeers))
     }

@@ -1,7 +1,8 @@
 /// How long a peer takes to answer heartbeats.
 struct PingDelay {
-    /// A moving average in milliseconds, in which the latest reply has weight 1/8.
-    private(set) var average: Double?
+    /// A moving average in milliseconds, in which the latest reply has weight 1/8. So has the first reply, which may
+    /// have waited for a retransmission after the peer's outage.
+    private(set) var average = 0.0
     /// A peer becomes slow when the average reaches the limit, and stays slow until it is below half of that. So an
     /// average near the limit does not raise and clear the warning over and over.
     private(set) var isSlow = false
@@ -14,9 +15,7 @@ struct PingDelay {
     mutating func add(milliseconds: UInt64, sentAt: UInt64) {
         guard sentAt >= nextSample else { return }
         nextSample = sentAt + 1000
-        let took = Double(milliseconds)
-        let next = average.map { $0 + (took - $0) / 8 } ?? took
-        average = next
-        isSlow = next >= (isSlow ? OSDLimits.slowPingMilliseconds / 2 : OSDLimits.slowPingMilliseconds)
+        average += (Double(milliseconds) - average) / 8
+        isSlow = average >= (isSlow ? OSDLimits.slowPingMilliseconds / 2 : OSDLimits.slowPingMilliseconds)
     }
 }
