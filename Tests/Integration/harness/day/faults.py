@@ -37,6 +37,12 @@ class Fault:
 class DeadDisk(Fault):
     symptom, side_effects = "OSD_DISK_FAILED", LOST_OSD | {"OSD_HOST_DOWN"}
 
+    def explains(self, check, details):
+        if check in ("OSD_SCRUB_ERRORS", "PG_DAMAGED"):
+            # A scrub may be the first to read from the dead disk.
+            return all("undersized" in line for line in details)
+        return super().explains(check, details)
+
     @contextlib.contextmanager
     def present(self):
         system, osd, (old,) = self.system, self.system.only_osd(), self.system.plugged
