@@ -275,6 +275,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         secondsSinceRead += 1
         rewriter.secondPassed()
         throttle.secondPassed()
+        buffers.secondPassed()
         recoveryCompressor.secondPassed()
         logEpoch()
         if isQuiet {

@@ -61,9 +61,10 @@ public enum StoreLimits {
     /// A direct write of this many bytes is submitted at once.
     static let eagerDirectWriteBytes = 256 << 10
 
-    /// The largest buffer whose memory is kept for reuse, and the most bytes that are kept.
+    /// The largest buffer whose memory is kept for reuse, the most bytes that are kept, and for how long.
     static let maxPooledBufferBytes = 4 << 20
     static let maxBufferPoolBytes = 80 << 20
+    static let bufferPoolSeconds = 30
 
     /// The maximum writeback writes in flight, and the maximum blocks in each.
     static let writebackWritesInFlight = 64

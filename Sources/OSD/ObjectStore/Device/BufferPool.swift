@@ -2,15 +2,25 @@
 /// by page, which costs more than filling it.
 ///
 /// Confined to its store's loop, like the buffers that come from it.
-final class BufferPool {
+package final class BufferPool {
     /// Free buffers by size class: powers of two from one block to `largest`.
     private var free: [[UnsafeMutableRawPointer]]
-    private var pooledBytes = 0
+    package private(set) var pooledBytes = 0
+    private var seconds = 0
 
-    init() { free = Array(repeating: [], count: StoreLimits.maxPooledBufferBytes.trailingZeroBitCount + 1) }
+    package init() { free = Array(repeating: [], count: StoreLimits.maxPooledBufferBytes.trailingZeroBitCount + 1) }
 
-    deinit {
-        for list in free { for base in list { base.deallocate() } }
+    deinit { releaseAll() }
+
+    /// Empties the pool from time to time, so that it does not keep the memory of its highest peak.
+    package func secondPassed() {
+        seconds += 1
+        if seconds.isMultiple(of: StoreLimits.bufferPoolSeconds) { releaseAll() }
+    }
+
+    private func releaseAll() {
+        for index in free.indices { while let base = free[index].popLast() { base.deallocate() } }
+        pooledBytes = 0
     }
 
     /// The allocation size for `count` bytes; nil if buffers of that size are not pooled.
@@ -19,7 +29,7 @@ final class BufferPool {
         return count <= 1 ? 1 : 1 << (Int.bitWidth - (count - 1).leadingZeroBitCount)
     }
 
-    func take(_ size: Int) -> UnsafeMutableRawPointer {
+    package func take(_ size: Int) -> UnsafeMutableRawPointer {
         if let base = free[size.trailingZeroBitCount].popLast() {
             pooledBytes -= size
             return base
@@ -27,7 +37,7 @@ final class BufferPool {
         return .allocate(byteCount: size, alignment: StoreLimits.blockSize)
     }
 
-    func recycle(_ base: UnsafeMutableRawPointer, size: Int) {
+    package func recycle(_ base: UnsafeMutableRawPointer, size: Int) {
         guard pooledBytes + size <= StoreLimits.maxBufferPoolBytes else { return base.deallocate() }
         pooledBytes += size
         free[size.trailingZeroBitCount].append(base)
