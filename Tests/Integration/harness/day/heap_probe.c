@@ -2,6 +2,7 @@
 // includes what was freed, so it hides small leaks.
 //
 // The result is the name of a thread, "heap KIB". That needs no descriptor, and works in the sandbox of any service.
+#include <malloc.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
@@ -10,11 +11,32 @@
 
 extern int MallocExtension_GetNumericProperty(const char *name, size_t *value) __attribute__((weak));
 
+// The arrays of C++ do not count. They are RocksDB's cached blocks and memtables, which have limits, but may take an hour
+// to reach them. A leak of those shows in resident memory.
+static _Atomic size_t array_bytes;
+
+void *new_array(size_t size) __asm__("_Znam");
+void delete_array(void *array) __asm__("_ZdaPv");
+void delete_sized_array(void *array, size_t size) __asm__("_ZdaPvm");
+
+void *new_array(size_t size) {
+    void *array = malloc(size);
+    array_bytes += malloc_usable_size(array);
+    return array;
+}
+
+void delete_array(void *array) {
+    array_bytes -= malloc_usable_size(array);
+    free(array);
+}
+
+void delete_sized_array(void *array, size_t size) { delete_array(array); }
+
 static void *report(void *unused) {
     size_t bytes;
     char name[32];
     while (sleep(1), MallocExtension_GetNumericProperty("generic.current_allocated_bytes", &bytes)) {
-        snprintf(name, sizeof name, "heap %zu", bytes / 1024);
+        snprintf(name, sizeof name, "heap %zu", (bytes - array_bytes) / 1024);
         prctl(PR_SET_NAME, name);
     }
     return unused;
