@@ -199,6 +199,7 @@ def test_pools_and_hosts(cluster, admin):
     assert cluster.nacre.json("osd", "pool", "get-quota", "help")["quota_max_bytes"] == 1 << 30
     (host,) = [each["host"] for each in cluster.nacre.json("host", "ls") if each["osds"]]
     assert "cannot move" in admin.get("/api/host/drain/preview", host=host)["loss"][0]
+    cluster.create_image("vms/counted", "8M")
     quota = functools.partial(admin.get, "/api/pool/quota/preview", pool="vms", limit="max_objects")
     wait_until("the pool's objects are counted", lambda: quota(value="1")["loss"])
     assert quota(value="0")["loss"] == quota(value="9999")["loss"] == []
