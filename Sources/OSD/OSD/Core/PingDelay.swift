@@ -1,7 +1,7 @@
 /// How long a peer takes to answer heartbeats.
 struct PingDelay {
-    /// A moving average in milliseconds, in which the latest reply has weight 1/8. So has the first reply, which may
-    /// have waited for a retransmission after the peer's outage.
+    /// A moving average in milliseconds, in which the latest reply has weight 1/8. It starts at 0, because the first
+    /// reply may have waited for a retransmission after the peer's outage.
     private(set) var average = 0.0
     /// A peer becomes slow when the average reaches the limit, and stays slow until it is below half of that. So an
     /// average near the limit does not raise and clear the warning over and over.

@@ -7,7 +7,7 @@ package struct SweepJob {
 
     package init(_ store: S3Store) { self.store = store }
 
-    /// Checks if that is due. Throws the error of the last check, or of its sweep.
+    /// Runs the check when it is due. Throws the error of the last check, or of its sweep.
     package mutating func step(now: () -> ContinuousClock.Instant = { .now }) async throws(S3Error) {
         let period = min(S3Limits.sweepPeriod, await store.lifecycleDay / 2)
         if isDue(at: now(), period: period) {
