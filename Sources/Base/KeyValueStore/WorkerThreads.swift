@@ -57,16 +57,13 @@ package final class WorkerThreads<Job, Outcome>: @unchecked Sendable {
     @inlinable
     package func queue(_ job: Job) { queued.append(job) }
 
-    /// Hands the queued jobs to the threads. Threads are created when there is work for them.
+    /// Hands the queued jobs to the threads. The first job starts all of them.
     @inlinable
     package func submit() {
         guard !queued.isEmpty else { return }
-        let count = withLock {
-            waiting.append(contentsOf: queued)
-            return waiting.count
-        }
+        withLock { waiting.append(contentsOf: queued) }
         queued.removeAll(keepingCapacity: true)
-        while running.count < min(count, limit), let thread = Routine({ [self] in run() }).start() {
+        while running.count < limit, let thread = Routine({ [self] in run() }).start() {
             running.append(thread)
         }
         guard running.isEmpty else { return _ = pthread_cond_signal(hasWork) }
