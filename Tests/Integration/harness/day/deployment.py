@@ -24,6 +24,14 @@ SETTINGS = (
 )
 
 
+def fill_read_caches(rbd):
+    """A site with few reads would take hours to fill them, and its resident memory would grow meanwhile."""
+    rbd("create", "filler", "--size", "256M")
+    for kind in "write", "read":
+        rbd("bench", "filler", "--io-type", kind, "--io-size", "64K", "--io-total", "256M")
+    rbd("rm", "filler")
+
+
 class Deployment:
     """Each host has its own kind of trouble, so that most daemons run from the beginning to the end.
 
@@ -50,6 +58,7 @@ class Deployment:
             host.up("--mon-listen", host.address, "--busy-poll", 0, "--allow-remote", *options)
         for setting in SETTINGS:
             self.remote.nacre("config", "set", *setting)
+        fill_read_caches(self.remote.rbd)
 
     def _configure(self, system, probe):
         shutil.copy(probe, system.root / "opt")
