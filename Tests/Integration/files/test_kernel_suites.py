@@ -57,6 +57,8 @@ def test_pjdfstest_passes(host_files, system):
     guest.finish()
     failures = guest.messages(r"(\S+\.t): not ok")
     known = (TOP / "Tests/Conformance/lists/pjdfstest.txt").read_text()
+    if not host_files.is_nacre:
+        known += "rename/24.t  With Ceph 16, a directory keeps its link count after a subdirectory has moved away.\n"
     print(f"pjdfstest: {sum(map(int, guest.messages('([0-9]+) cases')))} passed, {len(failures)} failed")
     assert not [name for name in failures if f"\n{name} " not in f"\n{known}"]
     host_files.check()

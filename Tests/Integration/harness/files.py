@@ -119,10 +119,11 @@ class FileSystem:
             yield call
 
     def boot(self, system, script, *users, **options):
-        """Starts a guest. Its file /settings has MONITOR, and the key of each user under that name in capitals."""
+        """Starts a guest. Its file /settings has MONITOR, IS_NACRE, and each user's key under that name in capitals."""
         monitor = re.search(r"127\.0\.0\.1:\d+", self.clients.conf.read_text())[0]
         keys = [f"{user.upper()}={self.cluster.nacre('auth', 'get-key', f'client.{user}')}" for user in users]
-        (system.files / "settings").write_text("\n".join([f"MONITOR={monitor}", *keys, ""]))
+        settings = [f"MONITOR={monitor}", f"IS_NACRE={str(self.is_nacre).lower()}", *keys]
+        (system.files / "settings").write_text("\n".join([*settings, ""]))
         return system.boot(Command(self.workspace), "guest", SHARE_LOOPBACK + script, **options)
 
     def _key_options(self, user):
