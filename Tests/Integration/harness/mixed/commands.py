@@ -99,6 +99,9 @@ def finish_creation(s, tool, image, succeeded):
 def clone(s):
     # Clones of clones are the harder case.
     candidates = s.model.snapshots + [snapshot for snapshot in s.model.snapshots if snapshot.parent] * 2
+    if not s.cluster:
+        # In Ceph 16, a flattened image loses its parent although a hidden snapshot still needs that.
+        candidates = [snapshot for snapshot in candidates if not snapshot.parent or snapshot.image.deep_flatten]
     if not candidates or not has_room(s):
         return False
     parent, image, tool = s.pick(candidates), new_image(s), s.tool()
