@@ -25,8 +25,7 @@ class HostFileSystem(FileSystem):
         self.cluster.wait_until_healthy()
 
     def boot(self, system, script, *users, **options):
-        keys = [f"{user.upper()}={self.cluster.nacre('auth', 'get-key', f'client.{user}')}" for user in users]
-        (system.files / "settings").write_text("\n".join([f"MONITOR={self.monitor}", *keys, ""]))
+        self._write_settings(system, self.monitor, users)
         return system.boot(self.cluster.run, "guest", script, **options)
 
 

@@ -121,10 +121,13 @@ class FileSystem:
     def boot(self, system, script, *users, **options):
         """Starts a guest. Its file /settings has MONITOR, IS_NACRE, and each user's key under that name in capitals."""
         monitor = re.search(r"127\.0\.0\.1:\d+", self.clients.conf.read_text())[0]
+        self._write_settings(system, monitor, users)
+        return system.boot(Command(self.workspace), "guest", SHARE_LOOPBACK + script, **options)
+
+    def _write_settings(self, system, monitor, users):
         keys = [f"{user.upper()}={self.cluster.nacre('auth', 'get-key', f'client.{user}')}" for user in users]
         settings = [f"MONITOR={monitor}", f"IS_NACRE={str(self.is_nacre).lower()}", *keys]
         (system.files / "settings").write_text("\n".join([*settings, ""]))
-        return system.boot(Command(self.workspace), "guest", SHARE_LOOPBACK + script, **options)
 
     def _key_options(self, user):
         return ("--id", user, "--keyring", self.workspace / f"{user}.keyring") if user else ()
