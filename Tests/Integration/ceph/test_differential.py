@@ -135,6 +135,10 @@ def may_be_refused(action):
     return "checksum" in words or action.kind == "write" and not COMPARISONS.isdisjoint(after_change)
 
 
+def removes(action, result):
+    return result == 0 and any(name.partition("+")[0] == "remove" for name in names(action))
+
+
 def code(result):
     """The kind of a result. Below -4094, it is the offset of a mismatch."""
     if not isinstance(result, int) or result >= 0:
@@ -193,6 +197,10 @@ class Comparison:
                 break
             if difference := first_difference(action, answers, states):
                 return actions[:count], difference
+            # After a snapshot, Ceph keeps a whiteout of an object that one request creates and removes. Later
+            # comparisons find that whiteout. Nacre keeps nothing.
+            if subjects[0].snapshots and removes(action, answers[0][0]) and states[1] == before:
+                break
             before = states[1]
         return None
 
