@@ -6,6 +6,7 @@ Both halves have the same faults, so no daemon may need more after the second on
 
 import itertools
 import random
+import socket
 import subprocess
 import sys
 import time
@@ -16,7 +17,7 @@ from harness.day.deployment import Deployment
 from harness.day.faults import all_faults
 from harness.day.findings import Findings, say
 from harness.day.health_watch import HealthWatch
-from harness.day.resources import Resources, Usage, build_heap_probe, growth, measure
+from harness.day.resources import Resources, Usage, build_heap_probe, growth, measure, osd_sessions
 from harness.day.visitors import Visitors
 from harness.day.work import Work
 from harness.erasure import Pool
@@ -141,6 +142,18 @@ def test_a_leak_of_each_resource_is_noticed(workspace):
     assert not list(growth(before, before))
     child.stdin.write(b"\n")
     wait_until("all leaks are found", lambda: tuple(each[1] for each in growth(before, floors())) == Usage._fields)
+
+
+def test_only_the_first_connection_to_an_osd_is_left_out(workspace):
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        clients = [socket.create_connection(listener.getsockname()) for _ in range(2)]
+        servers = [listener.accept()[0] for _ in clients]
+    pids = {}
+    for kind, (first, second) in ("nbd", clients), ("osd", servers):
+        with first, second:
+            holder = workspace.spawn(kind, "cat", stdin=subprocess.PIPE, pass_fds=(first.fileno(), second.fileno()))
+        pids["host", kind] = holder.child.pid
+    assert len(wait_until("the connections are found", lambda: osd_sessions(pids))) == 2
 
 
 def test_one_day(workspace, package, pytestconfig):
