@@ -4,6 +4,7 @@ import collections
 import contextlib
 import os
 import re
+import subprocess
 import time
 from pathlib import Path
 from typing import NamedTuple
@@ -47,6 +48,13 @@ def tcp_sockets(pid):
     return {f"socket:[{row[9]}]": (row[1], row[2]) for row in rows}
 
 
+def unix_sockets(pid):
+    """Daemons of one host use these. The inodes of both ends serve as addresses."""
+    command = ("nsenter", "--net", "--target", str(pid), "ss", "--unix", "--numeric", "--no-header")
+    rows = (line.split() for line in subprocess.run(command, capture_output=True, text=True).stdout.splitlines())
+    return {f"socket:[{row[5]}]": (row[5], row[7]) for row in rows}
+
+
 def osd_sessions(pids):
     """The sockets of one connection between each daemon and each OSD.
 
@@ -55,7 +63,7 @@ def osd_sessions(pids):
     tables, ends = {}, {}
     for (host, kind), pid in pids.items():
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            table = tables[host] = tables.get(host) or tcp_sockets(pid)
+            table = tables[host] = tables.get(host) or tcp_sockets(pid) | unix_sockets(pid)
             ends |= {table[file]: (pid, kind, file) for file in open_files(pid) if file in table}
     sessions = {}
     for (local, remote), (pid, kind, file) in ends.items():
