@@ -264,16 +264,18 @@ def test_failed_map_leaves_no_device(node):
 
 
 def test_device_of_a_snapshot_gets_no_other_after_a_migration(node):
-    node.host.nacre("osd", "pool", "create", "other", 8)
-    node.rbd("pool", "init", "other")
-    node.rbd("create", "--size", "4M", "a")
+    # Both pools are new, so that the migration gives `second` the number that `first` had.
+    for pool in "one", "other":
+        node.host.nacre("osd", "pool", "create", pool, 8)
+        node.rbd("pool", "init", pool)
+    node.rbd("create", "--size", "4M", "one/a")
     for name in ("removed", "first", "second"):
-        node.rbd("snap", "create", f"a@{name}")
-    node.rbd("snap", "rm", "a@removed")
-    device, identity = node.sh(f"nacre rbd device map --show-cookie --gateway {GATEWAY} a@first").split()
-    attach = f"nacre rbd device attach --device {device} a@first"
+        node.rbd("snap", "create", f"one/a@{name}")
+    node.rbd("snap", "rm", "one/a@removed")
+    device, identity = node.sh(f"nacre rbd device map --show-cookie --gateway {GATEWAY} one/a@first").split()
+    attach = f"nacre rbd device attach --device {device} one/a@first"
     node.sh(attach)
-    for step in (("prepare", "a"), ("execute",), ("commit",)):
+    for step in (("prepare", "one/a"), ("execute",), ("commit",)):
         node.rbd("migration", *step, "other/a")
     assert node.sh(f"nacre rbd device map --show-cookie --gateway {GATEWAY} other/a@second").split()[1] == identity
     assert "map its snapshot again" in node.fails(attach)
