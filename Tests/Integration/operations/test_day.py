@@ -12,12 +12,13 @@ import sys
 import time
 
 import pytest
+from harness.day.connections import expected_sockets, open_files
 from harness.day.copies import Copies
 from harness.day.deployment import Deployment
 from harness.day.faults import all_faults
 from harness.day.findings import Findings, say
 from harness.day.health_watch import HealthWatch
-from harness.day.resources import Resources, Usage, build_heap_probe, growth, measure, osd_sessions
+from harness.day.resources import Resources, Usage, build_heap_probe, growth, measure
 from harness.day.visitors import Visitors
 from harness.day.work import Work
 from harness.erasure import Pool
@@ -144,16 +145,23 @@ def test_a_leak_of_each_resource_is_noticed(workspace):
     wait_until("all leaks are found", lambda: tuple(each[1] for each in growth(before, floors())) == Usage._fields)
 
 
-def test_only_the_first_connection_to_an_osd_is_left_out(workspace):
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        clients = [socket.create_connection(listener.getsockname()) for _ in range(2)]
-        servers = [listener.accept()[0] for _ in clients]
-    pids = {}
-    for kind, (first, second) in ("nbd", clients), ("osd", servers):
+def test_second_and_abandoned_connections_are_counted(workspace):
+    def counted():
+        expected = expected_sockets(pids)
+        return [sum("socket" in file and file not in expected for file in open_files(pid)) for pid in pids.values()]
+
+    def hold(kind, first, second):
         with first, second:
-            holder = workspace.spawn(kind, "cat", stdin=subprocess.PIPE, pass_fds=(first.fileno(), second.fileno()))
-        pids["host", kind] = holder.child.pid
-    assert len(wait_until("the connections are found", lambda: osd_sessions(pids))) == 2
+            return workspace.spawn(kind, "cat", stdin=subprocess.PIPE, pass_fds=(first.fileno(), second.fileno())).child
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        client = hold("nbd", *(socket.create_connection(listener.getsockname()) for _ in range(2)))
+        osd = hold("osd", *(listener.accept()[0] for _ in range(2)))
+        pids = {("host", "nbd"): client.pid, ("host", "osd"): osd.pid}
+        wait_until("only the client's second connection counts", lambda: counted() == [1, 0])
+        del pids["host", "nbd"]
+        client.stdin.close()
+        wait_until("both connections count for the OSD", lambda: counted() == [2])
 
 
 def test_one_day(workspace, package, pytestconfig):

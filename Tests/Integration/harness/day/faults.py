@@ -72,7 +72,8 @@ class SlowDisk(Fault):
 
 
 class LossyLink(Fault):
-    symptom, side_effects = "OSD_SLOW", LOST_OSD | {"OSD_SLOW_LINK"}
+    # The monitor of this host can drop out of the quorum while TCP retransmits.
+    symptom, side_effects = "OSD_SLOW", LOST_OSD | {"OSD_SLOW_LINK", "MON_DOWN"}
 
     @contextlib.contextmanager
     def present(self):

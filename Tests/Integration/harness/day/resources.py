@@ -4,12 +4,12 @@ import collections
 import contextlib
 import os
 import re
-import subprocess
 import time
 from pathlib import Path
 from typing import NamedTuple
 
 from ..commands import Command
+from .connections import expected_sockets, open_files
 
 
 class Usage(NamedTuple):
@@ -38,42 +38,7 @@ def build_heap_probe(workspace):
     return library
 
 
-def open_files(pid):
-    return [os.readlink(file) for file in Path(f"/proc/{pid}/fd").iterdir()]
-
-
-def tcp_sockets(pid):
-    """The local and remote address of each socket in the network namespace of a process."""
-    rows = (line.split() for line in Path(f"/proc/{pid}/net/tcp").read_text().splitlines()[1:])
-    return {f"socket:[{row[9]}]": (row[1], row[2]) for row in rows}
-
-
-def unix_sockets(pid):
-    """Daemons of one host use these. The inodes of both ends serve as addresses."""
-    command = ("nsenter", "--net", "--target", str(pid), "ss", "--unix", "--numeric", "--no-header")
-    rows = (line.split() for line in subprocess.run(command, capture_output=True, text=True).stdout.splitlines())
-    return {f"socket:[{row[5]}]": (row[5], row[7]) for row in rows}
-
-
-def osd_sessions(pids):
-    """The sockets of one connection between each daemon and each OSD.
-
-    A daemon connects to an OSD when it first needs it, so their number depends on where its objects are.
-    """
-    tables, ends = {}, {}
-    for (host, kind), pid in pids.items():
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            table = tables[host] = tables.get(host) or tcp_sockets(pid) | unix_sockets(pid)
-            ends |= {table[file]: (pid, kind, file) for file in open_files(pid) if file in table}
-    sessions = {}
-    for (local, remote), (pid, kind, file) in ends.items():
-        if kind == "osd" and (remote, local) in ends:
-            peer, _, peer_file = ends[remote, local]
-            sessions[frozenset((pid, peer))] = file, peer_file
-    return {file for files in sessions.values() for file in files}
-
-
-def measure(pid, sessions=()):
+def measure(pid, expected=()):
     """None while the process starts, or if a thread or a descriptor has just gone."""
     process = Path(f"/proc/{pid}")
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
@@ -84,7 +49,7 @@ def measure(pid, sessions=()):
         threads = sum(not name.startswith("iou-") for name in names)
         threads -= min(IDLE_WORKERS, sum("-qos" in name for name in names))
         # RocksDB keeps its tables open, and their number rises and falls with compactions.
-        descriptors = sum(not file.endswith(".sst") and file not in sessions for file in open_files(pid))
+        descriptors = sum(not file.endswith(".sst") and file not in expected for file in open_files(pid))
         return heap and resident and Usage(int(heap[1]), int(resident[1]), descriptors, threads)
 
 
@@ -108,10 +73,10 @@ class Resources:
 
     def sample(self):
         pids = self.daemons()
-        sessions = osd_sessions(pids)
+        expected = expected_sockets(pids)
         with self.log.open("a") as log:
             for daemon, pid in pids.items():
-                if usage := measure(pid, sessions):
+                if usage := measure(pid, expected):
                     self.samples[daemon].append((time.time(), usage))
                     print(time.strftime("%T"), *daemon, pid, *usage, sep="\t", file=log)
 
