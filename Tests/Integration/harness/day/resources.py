@@ -28,6 +28,8 @@ NOISE = Usage(heap_kib=1024, resident_kib=16384, descriptors=0, threads=0)
 TAKING_TURNS = ("mon", "mds", "backup", "mirror")
 # The most writes that a PG remembers, and the memory for each. An hour of light load does not fill these logs.
 LOGGED_WRITES, BYTES_PER_WRITE = 4096 + 3000, 160
+# The block cache of each RocksDB keeps the blocks of compacted tables, so it slowly fills up to this limit.
+BLOCK_CACHE_KIB = 32 * 1024
 # Dispatch starts and ends workers as it needs them. Only those beyond this number count.
 IDLE_WORKERS = os.cpu_count() + 2
 
@@ -43,14 +45,18 @@ def measure(pid, expected=()):
     process = Path(f"/proc/{pid}")
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
         names = [(task / "comm").read_text() for task in (process / "task").iterdir()]
-        heap = re.search(r"heap (\d+)", "".join(names))
+        heap, arrays = (re.search(rf"{name} (\d+)", "".join(names)) for name in ("heap", "arrays"))
         resident = re.search(r"RssAnon:\s*(\d+)", (process / "status").read_text())
+        if not (heap and arrays and resident):
+            return None
+        files = list(open_files(pid))
+        cached = min(int(arrays[1]), BLOCK_CACHE_KIB * sum(file.endswith("/LOCK") for file in files))
         # The kernel starts and ends the workers of io_uring.
         threads = sum(not name.startswith("iou-") for name in names)
         threads -= min(IDLE_WORKERS, sum("-qos" in name for name in names))
         # RocksDB keeps its tables open, and their number rises and falls with compactions.
-        descriptors = sum(not file.endswith(".sst") and file not in expected for file in open_files(pid))
-        return heap and resident and Usage(int(heap[1]), int(resident[1]), descriptors, threads)
+        descriptors = sum(not file.endswith(".sst") and file not in expected for file in files)
+        return Usage(int(heap[1]), int(resident[1]) - cached, descriptors, threads)
 
 
 def pg_log_kib(nacre, osd=None):
