@@ -111,6 +111,30 @@ import RBD
         #expect(stop > 8)
     }
 
+    /// The last client has closed the image. Its gateway fails before each of the requests that free the name.
+    @Test func removalFreesNameAfterInterruptedRelease() async throws {
+        var (stop, isDone) = (0, false)
+        while !isDone {
+            let pool = MemoryPool()
+            let images = images(pool, Clock())
+            let info = try await images.create("x", size: ByteCount(1 << 20))
+            _ = try await images.watch("x", cookie: 1000)
+            try await images.rename("x", to: "y")
+            pool.begin(stopsBefore: stop)
+            isDone = await MemoryPool.$client.withValue(3) {
+                (try? await images.forget(1000, ofHeader: info.id, "y")) != nil
+            }
+            pool.begin()
+            var objects = pool.objects
+            for id in objects.objects.keys { objects.objects[id]?.watchers = [] }
+            pool.objects = objects
+            try await images.remove("y")
+            #expect(!pool.objects.names.contains("rbd_id.x"), "stopped before request \(stop)")
+            stop += 1
+        }
+        #expect(stop > 8)
+    }
+
     /// An earlier release freed the name and gave it to another image, which has since been renamed.
     @Test func removalKeepsNameReservedForAnotherImage() async throws {
         let (pool, time) = (MemoryPool(), Clock())

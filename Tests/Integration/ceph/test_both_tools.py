@@ -251,6 +251,22 @@ def test_removing_an_image_frees_its_former_name(tools, workspace, tool):
     tools.run("theirs", "create", "--size", "1M", "/disk")
 
 
+def test_former_name_that_was_closed_during_writes_of_librbd_is_freed_with_its_image(tools, workspace):
+    tools.cluster.create_image(f"{tools.pool}/disk")
+    tools.run("ours", "snap", "create", "/disk@s")
+    gateway = tools.cluster.start_gateway("closing")
+    reader = NBDClient(workspace, tools.cluster.uri(f"{tools.pool}/disk@s", "closing"))
+    tools.run("ours", "mv", "/disk", "/renamed")
+    with tools.open("renamed") as writer:
+        writer.write(b"x", 0)
+        writer.flush()
+        reader.disconnect()
+        gateway.stop()
+    tools.run("theirs", "snap", "purge", "--no-progress", "/renamed")
+    tools.run("theirs", "rm", "--no-progress", "/renamed")
+    tools.run("theirs", "create", "--size", "1M", "/disk")
+
+
 def test_nbd_takes_an_image_from_a_client_that_a_command_has_paused(tools, workspace):
     uri = tools.cluster.create_image(f"{tools.pool}/disk")
     tools.ceph.qemu_io("-c", "write 0 512", uri)

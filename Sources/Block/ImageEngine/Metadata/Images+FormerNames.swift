@@ -69,6 +69,8 @@ package struct FormerName: Hashable, Sendable {
 }
 
 extension Images {
+    typealias FoundFormerName = (images: Images, info: ImageInfo, name: FormerName)
+
     /// The former names in an image's header.
     func formerNames(ofHeader id: String, _ name: Name) async throws(RBDError) -> [FormerName] {
         try await entries(of: ImageNaming.header(id), prefix: FormerName.prefix, "image '\(displayName(name))'") {
@@ -91,9 +93,7 @@ extension Images {
         return (there, info)
     }
 
-    private func findByFormerName(_ name: Name) async throws(RBDError) -> (
-        images: Images, info: ImageInfo, name: FormerName
-    )? {
+    private func findByFormerName(_ name: Name) async throws(RBDError) -> FoundFormerName? {
         guard let claim = try await storedClaim(name), claim.isRenaming, try await self.name(of: claim.id) != name
         else {
             return nil
@@ -195,10 +195,21 @@ extension Images {
         }
     }
 
-    /// Frees a former name. Throws EBUSY if clients might still reconnect under that name, and lists them in the
-    /// message.
-    func releaseFormerName(_ name: Name) async throws(RBDError) {
-        guard let (there, info, former) = try await findByFormerName(name) else { return }
+    /// Removes a marked name, unless it is reserved. Its entry in the header goes last, because the image's removal
+    /// finds the name only there.
+    func releaseFormerName(_ name: Name, of id: String) async throws(RBDError) {
+        let found = try await requireUnreserved(name)
+        try await removeName(name, of: id)
+        guard let (there, info, former) = found else { return }
+        _ = try await there.performGuarded(
+            [.assertExists, .compareOmap(key: former.key, expected: former.value), .removeOmap(keys: [former.key])],
+            on: ImageNaming.header(info.id), info.name)
+    }
+
+    /// Throws EBUSY if clients might still reconnect under a former name, and lists them in the message.
+    @discardableResult
+    func requireUnreserved(_ name: Name) async throws(RBDError) -> FoundFormerName? {
+        guard let (there, info, former) = try await findByFormerName(name) else { return nil }
         let now = UInt64(now().seconds)
         let watchers = try await there.persistentSessions(info)
         var next = former
@@ -207,13 +218,7 @@ extension Images {
             if use.goneAt == 0 { return .init(cookie: use.cookie, goneAt: now) }
             return now < use.goneAt + OwnershipLimits.returnSeconds ? use : nil
         }
-        let key = former.key
-        guard !next.uses.isEmpty else {
-            _ = try await there.performGuarded(
-                [.assertExists, .compareOmap(key: key, expected: former.value), .removeOmap(keys: [key])],
-                on: ImageNaming.header(info.id), info.name)
-            return
-        }
+        guard !next.uses.isEmpty else { return (there, info, former) }
         if next != former { _ = try await there.replace(former, with: next, inHeader: info.id) }
         let users = watchers.filter { watcher in next.uses.contains { $0.cookie == watcher.cookie } }
         let new = there.displayName(info.name)

@@ -28,14 +28,14 @@ extension Images {
         guard let claim = try await storedClaim(name), claim.isRenaming,
             try await self.name(of: claim.id) != name
         else { return }
-        try await releaseFormerName(name)
+        try await requireUnreserved(name)
         guard let header = try await header(of: claim.id, name), !header.isBeingRemoved else {
-            return try await removeName(name, of: claim.id)
+            return try await releaseFormerName(name, of: claim.id)
         }
         let lease = try await takeLease(on: ImageInfo(name: name, id: claim.id, header: header))
         do throws(RBDError) {
             // The command that left the name behind has ended, or is blocklisted now.
-            if try await self.name(of: claim.id) != name { try await removeName(name, of: claim.id) }
+            if try await self.name(of: claim.id) != name { try await releaseFormerName(name, of: claim.id) }
             try await release(lease, name)
         } catch {
             try? await release(lease, name)
