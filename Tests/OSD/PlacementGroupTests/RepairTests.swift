@@ -31,6 +31,22 @@ import Wire
         #expect(script.report?.scrub.repaired == 2)
     }
 
+    @Test(arguments: [false, true]) func repairThatWaitsForSpaceEndsWhenObjectIsRemoved(isNewest: Bool) {
+        let script = isNewest ? Script.newest() : Script()
+        script.fill()
+        let object = script.objects[1]
+        script.host(2).store.rot(object, .missing)
+        script.host(2).isFull = true
+        script.administer(.repair)
+        #expect(script.primary.statistics.state.contains([.repair, .recoveryTooFull]), script.summary)
+        script.send(script.request([.remove], on: object))
+        script.drain()
+        script.tick()
+        #expect(script.primary.statistics.state.text == "active+clean")
+        #expect(script.inconsistent.isEmpty)
+        script.expectEqual()
+    }
+
     /// A write during the scrub heals a copy, and may have left the log when repair starts. The earlier finding then no
     /// longer applies to the object.
     @Test(.whenOptimised, arguments: 1...40, [false, true]) func repairUsesCurrentStateOfObjects(

@@ -224,6 +224,7 @@ extension PlacementGroup {
                 if !needsPush(object) {
                     // This is the only copy, or what is left of it.
                     recovery.acceptOwnCopy(of: object)
+                    scrubber.endRepair(of: object)
                     // Inspect it now: otherwise it might not be read for months, while the health status reports no
                     // problem.
                     _ = scrubber.beginReadErrorCheck(object)
@@ -306,6 +307,7 @@ extension PlacementGroup {
         }
         if work.isCounted { host.endRecovery() }
         if recovery.markRecovered(object) { host.occurred(.recoveredObject) }
+        scrubber.endRepair(of: object)
         if object.snap != .head { host.occurred(.cloneRecovered) }
         // The other unfound objects may be readable now, too.
         if recovery.markFound(object), recovery.unfound.wasLastProbed(object) { recovery.searchForUnfound() }

@@ -574,6 +574,14 @@ final class Scrubber<Host: PGHost> {
     /// Recovery begins to replace the object's bad copies.
     func beginRepair(of object: ObjectID) { scrub.markRepairing(object) }
 
+    /// Recovery has finished with the object. It has replaced no copy if the object was removed meanwhile.
+    func endRepair(of object: ObjectID) {
+        guard scrub.repairing.contains(object) else { return }
+        scrub.endRepair(of: object)
+        if host.size(of: object) == nil { recordDamage([], forget: [object]) }
+        if scrub.repairing.isEmpty { sendDamageToMembers() }
+    }
+
     /// Continues a scrub that waited for the shards to be scanned.
     func shardScanEnded() {
         if scrub.stage == .pausing { host.requestScrubStep(for: pg.slot, isUrgent: true) }
