@@ -74,9 +74,13 @@ struct Simulate {
         exit(command.run())
     }
 
-    static func fail(_ text: String) -> Never {
+    static func warn(_ text: String) {
         let line = Array("simulate: \(text)\n".utf8)
         _ = write(STDERR_FILENO, line, line.count)
+    }
+
+    static func fail(_ text: String) -> Never {
+        warn(text)
         exit(22)
     }
 }
@@ -231,6 +235,8 @@ struct SimulationCommand: Sendable {
                 if runsTwice, SeedResult(seed: seed, options: options).digest != result.digest {
                     result.problems.append("seed \(seed): two runs of it differ")
                 }
+                // The report of a long run comes hours later.
+                if !result.problems.isEmpty, !isExpectedToFail { Simulate.warn("seed \(seed) fails") }
                 results.withLock { $0[seed] = result }
             }
         }

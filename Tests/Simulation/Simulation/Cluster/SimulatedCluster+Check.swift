@@ -105,7 +105,10 @@ extension SimulatedCluster {
             let pending = clients.compactMap { $0?.pendingOperations }
             return ["the cluster did not come to rest, clients wait for \(pending): \(states)"]
         }
-        guard clients[0]?.readAll() == true else { return ["a client never had a map"] }
+        // The last fault may have restarted this client.
+        guard let reader = clients[0], run(seconds: 30, until: { reader.hasMap }), reader.readAll() else {
+            return ["a client never had a map"]
+        }
         guard becomesIdle() else { return ["the last reads did not end: \(states)"] }
         // Reads have repaired most of the earlier damage, so the scrubs get new damage to find.
         if let rottingDisk {

@@ -354,7 +354,8 @@ public final class SimulatedCluster {
     /// The states of the PGs, for a run that does not settle.
     var states: String {
         let pgs = osds.compactMap { $0?.core }.flatMap { $0.pgSummaries }
-        return (rewritingOSDs.map { "osd.\($0) is rewriting" } + pgs).joined(separator: "; ")
+        let reported = primaryPGs.map { "\($0.group) is \($0.state.text)" }
+        return (reported + rewritingOSDs.map { "osd.\($0) is rewriting" } + pgs).joined(separator: "; ")
     }
 }
 
