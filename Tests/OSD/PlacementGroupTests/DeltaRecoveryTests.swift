@@ -58,9 +58,10 @@ extension Script {
     }
 
     /// The removal of a snapshot changes the next clone, which is then the oldest.
-    @Test func backfilledCloneSharesWithNewerOnes() {
+    @Test(arguments: [false, true]) func backfilledCloneKeepsItsData(wasTrimmedBefore: Bool) {
         let setup = Setup(.newest()), script = setup.script
         let snaps = writeHistory(setup)
+        if wasTrimmedBefore { setup.remove(snaps[1]) }
         script.kill(2)
         script.drain()
         setup.remove(snaps[0])
@@ -70,6 +71,39 @@ extension Script {
         #expect(script.isClean && script.count(.backfillFinished) == 1, script.summary)
         script.expectEqual()
         #expect(script.blocks(on: 2) == script.blocks(on: 0))
+        #expect(script.host(2).receivedBytes / 4096 == 1, "only the block in which the head differs")
+    }
+
+    @Test func backfillReplacesTheDataOfADivergentClone() {
+        let setup = Setup(.newest()), script = setup.script
+        let snaps = writeHistory(setup), former = setup.context
+        let snap = setup.makeSnapshot()
+        script.held = [[0, 1], [0, 2]]
+        for context in [former, setup.context] {
+            var request = script.request([.write(offset: 0, data: Bytes(repeating: 1, count: 4096))])
+            request.context = context
+            script.send(request)
+            script.drain()
+        }
+        #expect(setup.versions(0).contains(snap) && !setup.versions(1).contains(snap))
+        script.held = []
+        script.kill(0)
+        script.drain()
+        script.store("y", at: 7, setup.context)
+        setup.remove(snaps[5])
+        script.fillLog(script.objects[1])
+        script.start(0)
+        script.drain()
+        #expect(script.isClean && script.count(.backfillFinished) == 1, script.summary)
+        script.expectEqual()
+    }
+
+    @Test(arguments: [false, true]) func versionOfTheDataWaitsForItsLevel(isNewest: Bool) {
+        let setup = Setup(isNewest ? .newest() : Script()), script = setup.script
+        let snaps = writeHistory(setup)
+        setup.remove(snaps[0])
+        let info = script.host(0).store.durable.objects[script.objects[0].at(snaps[1])]?.attributes["_"]
+        #expect(info?.array.first == (isNewest ? 3 : 2))
     }
 
     @Test func headSharesWithTheCloneThatItWasRolledBackTo() {

@@ -12,12 +12,16 @@ import Wire
 /// | 4, 4 | digests of attributes and omap |
 /// | 1 | flags |
 /// | 4 | CRC-32C of these fields as four numbers |
+/// | 12, 4 | only in format 3: the version of the data, and its CRC-32C as two numbers |
 struct ObjectInfo: Hashable {
     static var attribute: Name { FlatWrite.infoAttribute }
 
     /// The version of the last operation that changed the object.
-    var version: Version
-    /// The time of that change, by the primary's clock: nanoseconds since 1970.
+    let version: Version
+    /// The data is the same as at this version. It is older than `version` if only trims have changed a clone since,
+    /// which needs `ClusterFeature.deltaTransfers`.
+    private(set) var dataVersion: Version
+    /// The time of the last change, by the primary's clock: nanoseconds since 1970.
     var modified: UInt64
     var digests: MetadataDigests
     /// Flags for snapshots and whiteouts.
@@ -29,9 +33,13 @@ struct ObjectInfo: Hashable {
     /// The info of an object that does not exist: its version is before all others.
     static let none = ObjectInfo(version: .zero, modified: 0, digests: .empty)
 
-    init(version: Version, modified: UInt64, digests: MetadataDigests, flags: ObjectFlags = []) {
+    init(
+        version: Version, dataVersion: Version? = nil, modified: UInt64, digests: MetadataDigests,
+        flags: ObjectFlags = []
+    ) {
         self.flags = flags
         self.version = version
+        self.dataVersion = dataVersion ?? version
         self.modified = modified
         self.digests = digests
     }
@@ -43,13 +51,18 @@ struct ObjectInfo: Hashable {
 
     private static func decode(_ bytes: Bytes, isChecked: Bool) throws(WireError) -> ObjectInfo {
         var reader = ByteReader(bytes)
-        return try reader.versioned("object info", supported: 2) { r, version throws(WireError) in
+        return try reader.versioned("object info", supported: 3) { r, version throws(WireError) in
             var info = ObjectInfo(
                 version: try Version(from: &r), modified: try r.readU64(), digests: try MetadataDigests(from: &r),
                 flags: ObjectFlags(rawValue: try r.readU8()))
             info.hasAmbiguousNames = version < 2
             let check = try r.readU32()
             guard !isChecked || check == info.check else { throw WireError("object info fails its checksum") }
+            guard version >= 3 else { return info }
+            info.dataVersion = try Version(from: &r)
+            guard try r.readU32() == info.dataVersionCheck || !isChecked else {
+                throw WireError("the version of an object's data fails its checksum")
+            }
             return info
         }
     }
@@ -63,14 +76,21 @@ struct ObjectInfo: Hashable {
         return withUnsafeBytes(of: &fields) { Checksum.crc32c($0) }
     }
 
+    private var dataVersionCheck: UInt32 {
+        withUnsafeBytes(of: (UInt64(dataVersion.epoch.rawValue), dataVersion.counter)) { Checksum.crc32c($0) }
+    }
+
     var encoded: Bytes {
         .encoding(capacity: 40) { writer in
-            writer.versioned(hasAmbiguousNames ? 1 : 2) {
+            writer.versioned(hasAmbiguousNames ? 1 : dataVersion == version ? 2 : 3) {
                 version.encode(into: &$0)
                 $0.writeU64(modified)
                 digests.encode(into: &$0)
                 $0.writeU8(flags.rawValue)
                 $0.writeU32(check)
+                guard dataVersion != version else { return }
+                dataVersion.encode(into: &$0)
+                $0.writeU32(dataVersionCheck)
             }
         }
     }

@@ -74,22 +74,24 @@ extension PlacementGroup {
     /// True if this copy has the base in that version, and knows of no damage that the object would inherit from it.
     private func isUsable(_ base: PushBase, for part: ObjectPart) -> Bool {
         let (object, source) = (part.object, part.object.at(base.snap))
-        guard base.version != .zero, intactVersion(of: source) == base.version else { return false }
+        guard base.version != .zero, let info = intactInfo(of: source),
+            info.version == base.version || info.dataVersion == base.version
+        else { return false }
         if source == object { return true }
         // Only an outdated head may be replaced.
         guard (source.snap == .head) == (missing[source] != nil),
             host.omapSize(of: source, limit: SnapLimits.clonedOmap) <= SnapLimits.clonedOmap
         else { return false }
         // The bad blocks of a damaged object may be those that it shares with the base.
-        let isDamaged = host.attribute(ObjectInfo.attribute, of: object) != nil && intactVersion(of: object) == nil
+        let isDamaged = host.attribute(ObjectInfo.attribute, of: object) != nil && intactInfo(of: object) == nil
         return !isDamaged || part.plan?.rights.contains(.repairFromBase) == true
     }
 
-    /// The version that this copy has of an object, which may be outdated; nil if it is absent or damaged.
-    private func intactVersion(of object: ObjectID) -> Version? {
+    /// The info that this copy has of an object, which may be outdated; nil if it is absent or damaged.
+    private func intactInfo(of object: ObjectID) -> ObjectInfo? {
         guard let info = host.attribute(ObjectInfo.attribute, of: object).flatMap({ try? ObjectInfo(decoding: $0) })
         else { return nil }
-        return (missing[object]?.have ?? info.version) == info.version ? info.version : nil
+        return (missing[object]?.have ?? info.version) == info.version ? info : nil
     }
 
     /// The outdated local head, if the pushed clone uses it as its base and so replaces it.

@@ -6,7 +6,7 @@ import Wire
 ///
 /// Versions are recovered oldest first. Each starts as a clone of a base, which is a version that the receiver already
 /// has. Only the blocks that differ are sent. A block is known to be equal if both versions share its location in the
-/// sender's store, or if the log shows no change to it.
+/// sender's store, or if the log or the version of the data shows no change to it.
 extension PlacementGroup {
     // MARK: The primary
 
@@ -29,7 +29,7 @@ extension PlacementGroup {
         options.clones = usable.prefix(PGLimits.baseCandidates).map {
             PushBase(snap: $0.snap, version: store.version(of: $0))
         }
-        options.outdated = outdatedBase(for: object, on: osd)
+        options.outdated = outdatedBase(for: object, on: osd) ?? unchangedData(of: object, on: osd).map { ($0, []) }
         return options
     }
 
@@ -51,6 +51,20 @@ extension PlacementGroup {
         return missedChanges.changedRanges(of: object, at: neededVersion(object), since: base).map {
             (base, Array($0.ranges))
         }
+    }
+
+    /// The member's copy of a clone, if it seems to have missed only trims. The member checks that.
+    private func unchangedData(of clone: ObjectID, on osd: OSDID) -> PushBase? {
+        guard missing[clone] == nil else { return nil }
+        let (info, have) = (store.objectInfo(of: clone), outdatedVersion(of: clone, on: osd))
+        return info.dataVersion <= have && have < info.version
+            ? PushBase(snap: clone.snap, version: info.dataVersion) : nil
+    }
+
+    /// The version that another member has of an object that it needs; zero if it has none that is intact.
+    private func outdatedVersion(of object: ObjectID, on osd: OSDID) -> Version {
+        members[osd]?.missing[object]?.have ?? backfills.current(of: osd, at: .running)?.reportedVersions[object]
+            ?? .zero
     }
 
     /// The receiver, which may be this member, cannot use the base. The push begins again without it.

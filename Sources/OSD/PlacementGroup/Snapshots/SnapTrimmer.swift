@@ -125,8 +125,7 @@ final class SnapTrimmer<Host: PGHost> {
         let prior = store.version(of: clone)
         switch trim {
         case .keep(let next):
-            changes.operations.append(.setAttribute(clone, name: Name.snapshotsAttribute, value: next.encoded))
-            pg.setInfo(of: clone, [.hasSnapshots], &changes, modified: store.objectInfo(of: clone).modified)
+            setRecord(next, of: clone, &changes)
             return order(changes, .modify, clone, prior: prior)
         case .remove(let newer, let next):
             host.occurred(.cloneTrimmed)
@@ -146,10 +145,21 @@ final class SnapTrimmer<Host: PGHost> {
         order(changes, .modify, head, prior: headVersion)
     }
 
+    /// Gives a clone a new record and version. Its data keeps its version, so a backfill need not send it again.
+    private func setRecord(_ record: CloneRecord, of clone: ObjectID, _ changes: inout VersionChanges) {
+        changes.operations.append(.setAttribute(clone, name: Name.snapshotsAttribute, value: record.encoded))
+        let before = store.objectInfo(of: clone)
+        let info = ObjectInfo(
+            version: pg.nextVersion(after: changes.entries.count),
+            dataVersion: host.flags.level.supports(.deltaTransfers) ? before.dataVersion : nil,
+            modified: before.modified, digests: store.digests(of: clone, before: before, after: changes.operations),
+            flags: [.hasSnapshots])
+        changes.operations.append(.setAttribute(clone, name: ObjectInfo.attribute, value: info.encoded))
+    }
+
     /// Updates the record of a clone that now follows a different older clone.
     private func updateCloneRecord(_ clone: ObjectID, _ record: CloneRecord, _ changes: inout VersionChanges) {
-        changes.operations.append(.setAttribute(clone, name: Name.snapshotsAttribute, value: record.encoded))
-        pg.setInfo(of: clone, [.hasSnapshots], &changes, modified: store.objectInfo(of: clone).modified)
+        setRecord(record, of: clone, &changes)
         changes.entries.append(
             LogEntry(
                 kind: .modify, object: clone, version: pg.nextVersion(after: changes.entries.count),
