@@ -6,13 +6,6 @@ import Testing
 import Wire
 
 extension Script {
-    /// A replicated PG at the newest level, whose pushes have two blocks in each part.
-    static func newest(osds: Int = 4) -> Script {
-        let script = Script(osds: osds)
-        (script.cluster.level, script.cluster.sendsBlocks) = (.newest, true)
-        return script
-    }
-
     /// The number of blocks that an OSD uses.
     func blocks(on osd: Int32) -> Int { host(osd).store.durable.blocks.count }
 }

@@ -157,6 +157,13 @@ final class Script {
         send(request([.writeFull(data: Bytes(text))], on: object))
     }
 
+    /// A replicated PG at the newest level, whose pushes have two blocks in each part.
+    static func newest(osds: Int = 4) -> Script {
+        let script = Script(osds: osds)
+        (script.cluster.level, script.cluster.sendsBlocks) = (.newest, true)
+        return script
+    }
+
     /// Writes one object often enough to trim the log several times.
     func fillLog(_ object: ObjectID? = nil, count: Int = 60) {
         for index in 0..<count {
