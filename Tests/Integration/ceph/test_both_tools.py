@@ -251,7 +251,7 @@ def test_removing_an_image_frees_its_former_name(tools, workspace, tool):
     tools.run("theirs", "create", "--size", "1M", "/disk")
 
 
-def test_former_name_that_was_closed_during_writes_of_librbd_is_freed_with_its_image(tools, workspace):
+def test_removal_frees_a_former_name_whose_client_left_while_librbd_wrote(tools, workspace):
     tools.cluster.create_image(f"{tools.pool}/disk")
     tools.run("ours", "snap", "create", "/disk@s")
     gateway = tools.cluster.start_gateway("closing")

@@ -574,7 +574,7 @@ final class Scrubber<Host: PGHost> {
     /// Recovery begins to replace the object's bad copies.
     func beginRepair(of object: ObjectID) { scrub.markRepairing(object) }
 
-    /// Recovery has finished with the object. It has replaced no copy if the object was removed meanwhile.
+    /// Recovery has finished with the object. If the object was removed meanwhile, its damage is gone too.
     func endRepair(of object: ObjectID) {
         guard scrub.repairing.contains(object) else { return }
         scrub.endRepair(of: object)
