@@ -223,6 +223,52 @@ extension Script {
         #expect(script.letters() == "xxxxxxgh" && script.host(0).store.badRanges[script.objects[0]] == nil)
     }
 
+    @Test(arguments: [Int32(0), 2], [false, true])
+    func recoveryDoesNotKeepBlocksOfAnInconsistentCopy(osd: Int32, hasSnapshot: Bool) {
+        let setup = Setup(.newest()), script = setup.script
+        script.store("abcdefgh")
+        damageSharedBlock(script, on: osd)
+        script.administer(.deepScrub)
+        #expect(script.inconsistent.count == 1)
+        script.kill(osd)
+        script.drain()
+        if hasSnapshot { _ = setup.makeSnapshot() }
+        script.store("x", setup.context)
+        script.start(osd)
+        script.drain()
+        #expect(script.inconsistent.isEmpty && script.host(osd).store.badRanges.isEmpty, script.summary)
+        script.expectEqual()
+    }
+
+    /// Either a scrub lists the clone, or the store reports it and the repair finds no space.
+    @Test(arguments: [false, true]) func backfillReplacesTheDataOfADamagedClone(isListed: Bool) {
+        let setup = Setup(.newest()), script = setup.script
+        script.store("abcd")
+        let older = setup.makeSnapshot(), clone = script.objects[0].at(setup.makeSnapshot())
+        script.store("wxyz", setup.context)
+        script.host(2).store.badRanges[clone] = 0..<4096
+        if isListed { script.administer(.deepScrub) }
+        script.kill(2)
+        script.drain()
+        setup.remove(older)
+        if !isListed {
+            script.host(2).damaged = [clone]
+            script.host(2).lacksSpace = { _ in true }
+            script.start(2)
+            script.drain()
+            #expect(script.member(2).missing[clone]?.have == .zero)
+            script.kill(2)
+            script.drain()
+            script.host(2).lacksSpace = { _ in false }
+        }
+        script.fillLog(script.objects[1])
+        script.start(2)
+        script.drain()
+        #expect(script.isClean && script.count(.backfillFinished) == 1, script.summary)
+        #expect(script.host(2).store.badRanges.isEmpty)
+        script.expectEqual()
+    }
+
     @Test func deepScrubOffersOnlyUnchangedBlocksForSharing() {
         let setup = Setup(.newest()), script = setup.script, head = script.objects[0]
         script.store("abcd")

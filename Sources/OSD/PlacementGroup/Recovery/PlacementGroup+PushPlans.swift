@@ -29,7 +29,9 @@ extension PlacementGroup {
         options.clones = usable.prefix(PGLimits.baseCandidates).map {
             PushBase(snap: $0.snap, version: store.version(of: $0))
         }
-        options.outdated = outdatedBase(for: object, on: osd) ?? unchangedData(of: object, on: osd).map { ($0, []) }
+        let outdated = outdatedBase(for: object, on: osd) ?? unchangedData(of: object, on: osd).map { ($0, []) }
+        // The push clears the finding, so it must not keep the bad blocks.
+        if let outdated, !damage.needsRepair(object.at(outdated.base.snap), on: osd) { options.outdated = outdated }
         return options
     }
 

@@ -35,6 +35,12 @@ struct KnownDamage {
 
     // MARK: The list
 
+    /// True if the member's copy is listed as bad, and another copy is good.
+    func needsRepair(_ object: ObjectID, on osd: OSDID) -> Bool {
+        guard let finding = objects[object], finding.good != nil else { return false }
+        return finding.shards.contains { $0.osd == osd && !$0.errors.isEmpty }
+    }
+
     /// Adds findings to the list and removes objects from it.
     mutating func updateFindings(_ findings: [InconsistentObject], forget gone: [ObjectID]) -> [Transaction.Operation] {
         for object in gone { objects[object] = nil }

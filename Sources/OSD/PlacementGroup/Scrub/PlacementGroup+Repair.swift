@@ -53,9 +53,10 @@ extension PlacementGroup {
 
     /// Invalidates the versions of missing objects beyond `position`. Call this when the copy becomes valid only up to
     /// there, which drops these objects from the missing set. Otherwise a bad object would keep its version, and
-    /// backfill would treat it as good.
+    /// backfill would treat it, or its data, as good.
     func invalidateVersions(of missing: MissingSet, beyond position: BackfillPosition) {
-        let bad = missing.values.filter { !position.covers($0.object) && store.version(of: $0.object) == $0.need }
+        let dropped = missing.values.filter { !position.covers($0.object) }
+        let bad = dropped.filter { ![.zero, $0.have].contains(store.version(of: $0.object)) }
         invalidateVersions(of: bad.map(\.object).sorted())
     }
 
