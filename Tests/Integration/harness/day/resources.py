@@ -28,8 +28,9 @@ NOISE = Usage(heap_kib=1024, resident_kib=16384, descriptors=0, threads=0)
 TAKING_TURNS = ("mon", "mds", "backup", "mirror")
 # The most writes that a PG remembers, and the memory for each. An hour of light load does not fill these logs.
 LOGGED_WRITES, BYTES_PER_WRITE = 4096 + 3000, 160
-# The block cache of each RocksDB keeps the blocks of compacted tables, so it slowly fills up to this limit.
-BLOCK_CACHE_KIB = 32 * 1024
+# The block cache of each RocksDB keeps the blocks of compacted tables, so it slowly fills. With the least memory
+# target, an OSD's has 8 MiB. The rest is for RocksDB's other arrays.
+BLOCK_CACHE_KIB = 10 * 1024
 # Dispatch starts and ends workers as it needs them. Only those beyond this number count.
 IDLE_WORKERS = os.cpu_count() + 2
 
