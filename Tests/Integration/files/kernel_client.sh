@@ -69,7 +69,7 @@ same "$(cat /two/tree/new)" mixed
 echo again >/two/$mail/file
 until [ "$(cat /mixed/$mail/file)" = again ]; do sleep 1; done
 echo recovered >/mixed/tree/new
-same "$(cat /one/tree/new)" recovered
+same "$(dd if=/one/tree/new 2>/dev/null)" recovered
 dmesg | grep 'auto reconnect'
 
 echo "guest: writes"
