@@ -11,7 +11,11 @@ build_flags=(-c release)
 
 # With these, a clean debug build is faster, and a build after a small edit is slower.
 whole_module_flags=(-Xswiftc -whole-module-optimization -Xswiftc -num-threads -Xswiftc 1 -Xswiftc -disable-batch-mode
-  -Xswiftc -no-emit-module-separately-wmo -Xswiftc -index-ignore-system-modules -Xswiftc -Xfrontend -Xswiftc -gline-tables-only)
+  -Xswiftc -no-emit-module-separately-wmo -Xswiftc -index-ignore-system-modules)
+# As `lean` in Package.swift.
+for flag in -gline-tables-only -disable-ast-verifier -sil-verify-none -disable-llvm-verify; do
+  whole_module_flags+=(-Xswiftc -Xfrontend -Xswiftc "$flag")
+done
 # The debug build is that of a plain `swift test`, unless DEBUG_BUILD names another directory.
 debug_flags=(-c debug)
 [[ ${DEBUG_BUILD:=.build} == .build ]] || debug_flags+=(--scratch-path "$DEBUG_BUILD" "${whole_module_flags[@]}")
