@@ -99,12 +99,12 @@ import Wire
             default: world.step()
             }
             for rights in client.files.values.map(\.grant.rights)
-            where rights.intersection([.cacheData, .write, .buffer]) == [.cacheData, .write] {
+            where rights.overlaps(.write) && rights.overlaps(.cacheData) && !rights.overlaps(.buffer) {
                 Issue.record("a client would write past its cache")
             }
             for (one, other) in [(0, 1), (0, 2), (1, 2)] {
                 for (inode, file) in world.clients[one].files {
-                    let otherRights = world.clients[other].files[inode]?.grant.rights ?? []
+                    guard let otherRights = world.clients[other].files[inode]?.grant.rights else { continue }
                     if file.grant.rights.conflicts.overlaps(otherRights) {
                         Issue.record("two clients have conflicting bits on \(inode)")
                     }

@@ -10,6 +10,11 @@ struct MemoryStore {
         var data: [UInt8] = []
         var attributes: [Name: Bytes] = [:]
         var omap: [Bytes: Bytes] = [:]
+
+        /// A debug build compares arrays much more slowly than `Bytes`.
+        static func == (one: Self, other: Self) -> Bool {
+            Bytes(one.data) == Bytes(other.data) && one.attributes == other.attributes && one.omap == other.omap
+        }
     }
 
     struct Content {

@@ -4,7 +4,7 @@ import Testing
 @Suite struct DependencyTests {
     private let tree: SourceTree
 
-    init() throws { tree = try SourceTree() }
+    init() throws { tree = try SourceTree.shared.get() }
 
     /// The other areas that each area may use. So a service uses neither a daemon nor another service.
     private static let usableAreas: [String: Set<String>] = [

@@ -4,7 +4,7 @@ import Testing
 @Suite struct SourceTests {
     private let tree: SourceTree
 
-    init() throws { tree = try SourceTree() }
+    init() throws { tree = try SourceTree.shared.get() }
 
     @Test func filesHaveAtMost700Lines() {
         for file in tree.files {

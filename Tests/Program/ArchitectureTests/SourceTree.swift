@@ -25,7 +25,10 @@ struct SourceTree {
     /// In the order of the manifest.
     let modules: [Module]
 
-    init(testFile: String = #filePath) throws {
+    /// Reading takes seconds, so all tests share the result.
+    static let shared = Result { try SourceTree() }
+
+    private init(testFile: String = #filePath) throws {
         let top = (0..<4).reduce(URL(fileURLWithPath: testFile)) { url, _ in url.deletingLastPathComponent() }
         let modules = Self.modules(in: try String(contentsOf: top.appending(path: "Package.swift"), encoding: .utf8))
         let names = Dictionary(uniqueKeysWithValues: modules.map { ("\($0.folder)/\($0.name)", $0.name) })

@@ -40,7 +40,7 @@ import Testing
 
     @Test func typesStayWithinTheirLimits() throws {
         var totals: [String: Int] = [:]
-        for file in try SourceTree().files(in: "Sources") {
+        for file in try SourceTree.shared.get().files(in: "Sources") {
             let area = file.path.split(separator: "/")[1]
             for (name, count) in sizes(in: file.lines) { totals["\(area)/\(name)", default: 0] += count }
         }

@@ -26,7 +26,7 @@ import Testing
     }
 
     @Test func swiftCodeHasNoBannedWord() throws {
-        for file in try SourceTree().files where !file.path.hasSuffix("/WordTests.swift") {
+        for file in try SourceTree.shared.get().files where !file.path.hasSuffix("/WordTests.swift") {
             for word in bannedWords(in: file.lines.joined(separator: "\n")) {
                 Issue.record("\(file.path) has '\(word)': use \(Self.banned[word] ?? "")")
             }

@@ -24,8 +24,9 @@ import Wire
     }
 
     private static func content(_ size: Int) -> [UInt8] {
-        let block = (0..<251).map { UInt8($0) }
-        return Array([[UInt8]](repeating: block, count: size / block.count + 1).joined().prefix(size))
+        var content = (0..<251).map { UInt8($0) }
+        while content.count < size { content += content }
+        return Array(content[..<size])
     }
 
     private func addDataPool() async throws -> MemoryPool {
