@@ -56,8 +56,19 @@ package enum ImageRequests {
     package static func detachedClone(
         _ steps: [ObjectOperation]
     ) -> (pool: PoolID, namespace: Name, id: String, snap: SnapID)? {
-        for case .call(let call) in steps where call.className == ImageClass.name && call.method == "child_detach" {
-            return (try? ImageClass.decodeChild(call.input)).map { ($0.pool, $0.namespace, $0.id, $0.snap) }
+        let child = input(of: "child_detach", in: steps).flatMap { try? ImageClass.decodeChild($0) }
+        return child.map { ($0.pool, $0.namespace, $0.id, $0.snap) }
+    }
+
+    /// The snapshot that these steps remove, or the head if they remove its parent.
+    package static func snapReleasingParent(_ steps: [ObjectOperation]) -> SnapID? {
+        if input(of: "parent_detach", in: steps) != nil { return SnapID.head }
+        return input(of: "snapshot_remove", in: steps).flatMap { try? ImageClass.decodeSnapID($0) }
+    }
+
+    private static func input(of method: String, in steps: [ObjectOperation]) -> Bytes? {
+        for case .call(let call) in steps where call.className == ImageClass.name && call.method == method {
+            return call.input
         }
         return nil
     }

@@ -71,8 +71,13 @@ actor OSDLookups: CephLookups {
                     of: String(clone.name), header: parent.name, in: parent.pool, at: snap)
                 // librbd treats ENOENT as success. The clone then stays registered, so librbd keeps its parent.
                 return isNeeded ? .failed(Errno.noEntry) : .proceed
+            case .parentRelease(let header, let snap):
+                // A failure leaves a stale entry in the parent, which Nacre's commands remove.
+                try? await Images(pool: try await Self.pool(of: header, cluster)).detachForCephClient(
+                    Self.imageID(of: header), releasing: snap)
+                return .proceed
             case .removal(let header):
-                let id = String(header.name[ImageNaming.headerPrefix.utf8.count..<header.name.count])
+                let id = Self.imageID(of: header)
                 // A header that cannot be read can still be removed.
                 try? await Images(pool: try await Self.pool(of: header, cluster)).clearFormerNames(of: id, Name(id))
                 return .proceed
@@ -105,6 +110,10 @@ actor OSDLookups: CephLookups {
     }
 
     // MARK: Images
+
+    private static func imageID(of header: CephLookup.ObjectLocator) -> String {
+        String(header.name[ImageNaming.headerPrefix.utf8.count..<header.name.count])
+    }
 
     /// Nil if no image has this object.
     private static func imageObject(at locator: CephLookup.ObjectLocator, _ cluster: Cluster) async throws

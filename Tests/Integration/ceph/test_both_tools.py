@@ -140,6 +140,29 @@ def test_a_hidden_snapshot_keeps_its_parent(tools, first, second):
         tools.run(first, "rm", name)
 
 
+@pytest.mark.parametrize("snapshot_first", [False, True])
+def test_parent_is_removable_after_a_rollback_and_a_second_flatten(tools, snapshot_first):
+    tools.make_gold()
+    tools.run("theirs", "clone", "--image-feature", "layering", "/gold@s", "/kid")
+    tools.run("theirs", "snap", "create", "/kid@first")
+    tools.run("theirs", "flatten", "/kid")
+    tools.run("theirs", "snap", "create", "/kid@flat")
+    tools.run("ours", "snap", "rollback", "/kid@first")
+    tools.run("theirs", "snap", "create", "/kid@last")
+    tools.run("theirs", "snap", "rm", "/kid@first")
+    tools.run("theirs", "snap", "rm", "/gold@s")
+    # librbd looks for the parent in the oldest snapshot, which has none now.
+    commands = [("snap", "rm", "/kid@last"), ("flatten", "/kid")]
+    for command in commands if snapshot_first else reversed(commands):
+        tools.refused("theirs", "rm", "/gold", status=errno.ENOTEMPTY)
+        tools.run("theirs", *command)
+    with tools.open("gold") as image:
+        assert list(image.list_snaps()) == []
+    tools.run("theirs", "rm", "/gold")
+    tools.check("kid", GOLD)
+    tools.check("kid@flat", GOLD)
+
+
 @pytest.mark.parametrize("tool", TOOLS)
 def test_deep_copy_of_a_striped_image_that_was_shrunk(tools, tool):
     tools.run("theirs", "create", "--size=256K", "--object-size=64K", "--stripe-unit=8K", "--stripe-count=3", "/a")

@@ -220,6 +220,20 @@ struct ImageClones: Sendable {
         return false
     }
 
+    /// Detaches an image if only `snap`, a snapshot or the head, refers to the parent. Ceph clients do that themselves,
+    /// unless the oldest snapshot has no parent: they look for it only there.
+    func detachForCephClient(_ id: String, releasing snap: SnapID) async throws(RBDError) {
+        guard let header = try await images.header(of: id, Name(id)), let parent = header.parents.first,
+            let oldest = header.snapshots.min(by: { $0.id < $1.id }), oldest.parent == nil
+        else { return }
+        // Ceph clients hide a snapshot first, so it cannot get new clones.
+        let snapshots = header.snapshots.filter { $0.id != snap || !$0.isHidden }
+        let remaining = snapshots.map(\.parent) + [header.flattened, snap == .head ? nil : header.parent]
+        guard remaining.allSatisfy({ $0 == nil }), try await clones(of: id, Name(id), at: snap).children.isEmpty
+        else { return }
+        try await detachFromParent(parent, id, Name(id))
+    }
+
     /// Removes an image from the children of a parent. A snapshot or a deleted parent that was kept only for this
     /// image is removed.
     func detachFromParent(_ parent: ImageParent, _ id: String, _ name: Name) async throws(RBDError) {

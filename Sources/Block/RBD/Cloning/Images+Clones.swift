@@ -42,6 +42,11 @@ extension Images {
         try await ImageClones(self).clonesNeedParent(of: id, header: object, in: pool, at: snap)
     }
 
+    /// Detaches an image whose last reference to its parent is about to go, if a Ceph client would not do so.
+    package func detachForCephClient(_ id: String, releasing snap: SnapID) async throws(RBDError) {
+        try await ImageClones(self).detachForCephClient(id, releasing: snap)
+    }
+
     /// Copies all inherited data from the parent into a clone. The clone may be in use. Throws EINVAL if the image has
     /// no parent.
     public func flatten(_ name: Name, progress: Progress? = nil) async throws(RBDError) {

@@ -18,6 +18,9 @@ package enum CephLookup: Sendable {
     /// A clone, identified by its ID, is about to detach from a snapshot of the image with this header. A Ceph client
     /// can detach too early: when it has only hidden, not removed, the clone's last snapshot that refers to the parent.
     case detach(ObjectLocator, from: ObjectLocator, at: SnapID)
+    /// A snapshot or the head of the image with this header is about to drop its reference to the parent, if it has one.
+    /// A Ceph client does not always detach the image when that is the last reference.
+    case parentRelease(ObjectLocator, by: SnapID)
     /// This image header is about to be removed. Ceph clients do not know the image's former names, so the OSD removes
     /// them now.
     case removal(ObjectLocator)

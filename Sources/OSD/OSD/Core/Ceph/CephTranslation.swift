@@ -120,7 +120,10 @@ struct CephTranslation {
                 pool: clone.pool, namespace: Bytes(clone.namespace.text), name: Bytes(clone.id))
             return .detach(child, from: locator, at: clone.snap)
         }
-        if ImageRequests.isHeaderObject(locator.name), plan.steps == [.remove] { return .removal(locator) }
+        if ImageRequests.isHeaderObject(locator.name) {
+            if plan.steps == [.remove] { return .removal(locator) }
+            return ImageRequests.snapReleasingParent(plan.steps).map { .parentRelease(locator, by: $0) }
+        }
         guard ImageRequests.isData(locator.name) else { return nil }
         if case .rollback(let snap)? = plan.steps.first { return .rollback(locator, to: snap) }
         if plan.steps.contains(.listSnaps) { return .versions(locator) }
