@@ -1,4 +1,5 @@
 import CephWire
+import OSD
 import Protocol
 import Storage
 import Testing
@@ -16,6 +17,20 @@ import Wire
 
     private func change(_ method: String, _ input: (inout ByteWriter) -> Void = { _ in }) throws {
         #expect(try peers.call(Self.header, "rbd", method, input).result == 0, "\(method)")
+    }
+
+    /// Calls a method that waits for a lookup, because `snap` drops its reference to the parent.
+    private func releaseParent(by snap: SnapID, _ method: String, _ input: (inout ByteWriter) -> Void = { _ in }) throws
+    {
+        let request = peers.request(Self.header, [.call("rbd", method, input)])
+        try peers.send(request)
+        guard case .parentRelease(_, snap)? = peers.lookups.first?.lookup else {
+            Issue.record("\(method) began the lookups \(peers.lookups)")
+            return
+        }
+        #expect(peers.answers[request.tid] == nil, "\(method)")
+        try peers.endLookup(with: .proceed)
+        #expect(peers.answers[request.tid]?.last?.result == 0, "\(method)")
     }
 
     /// Otherwise librbd would look for it in the list of format 1 clones, and never remove the snapshot.
@@ -40,9 +55,9 @@ import Wire
             w.writeString("before")
             w.writeU64(7)
         }
-        try change("parent_detach")
+        try releaseParent(by: .head, "parent_detach")
         #expect(try isClone())
-        try change("snapshot_remove") { $0.writeU64(7) }
+        try releaseParent(by: SnapID(7), "snapshot_remove") { $0.writeU64(7) }
         #expect(try !isClone())
     }
 
