@@ -184,6 +184,44 @@ extension Script {
         #expect(script.letters() == "xbcdefgh" && script.isClean && script.unfound.isEmpty, script.summary)
     }
 
+    /// An OSD returns after it has missed a write to block 0, and to one more block after each snapshot. osd.1 has the
+    /// only current copy, with a bad block in all versions.
+    private func withOutdatedCopy(on osd: Int32, snapshots: UInt64, badBlock: UInt64) -> (Script, [SnapID]) {
+        let script = replicated(), setup = Setup(script)
+        script.kill(osd)
+        script.drain()
+        script.store("w")
+        let snaps = (1...snapshots).map { block in
+            let snap = setup.makeSnapshot()
+            script.store("x", at: block, setup.context)
+            return snap
+        }
+        for version in script.content(1).keys { script.damage(block: badBlock, of: version, on: 1) }
+        script.kill(2 - osd)
+        script.start(osd)
+        script.drain()
+        script.lose([2 - osd])
+        script.place([osd, 1].sorted() + [3])
+        script.drain()
+        for _ in 0..<3 { script.tick() }
+        return (script, snaps)
+    }
+
+    @Test(arguments: [Int32(0), 2], [UInt64(1), 3])
+    func outdatedCopySuppliesUnchangedBlocksAfterSnapshots(osd: Int32, snapshots: UInt64) {
+        let (script, snaps) = withOutdatedCopy(on: osd, snapshots: snapshots, badBlock: 6)
+        #expect(script.isClean && script.unfound.isEmpty && script.inconsistent.isEmpty, script.summary)
+        let contents = ["wbcdefgh", "wxcdefgh", "wxxdefgh", "wxxxefgh"]
+        for (snap, content) in zip(snaps + [.head], contents) { #expect(script.blocks(8, at: snap) == content) }
+        script.expectEqual([osd, 1, 3])
+    }
+
+    @Test func outdatedCopySuppliesNoBlockThatHasChanged() {
+        let (script, snaps) = withOutdatedCopy(on: 2, snapshots: 2, badBlock: 1)
+        #expect(script.giveUpAll(.revert) == UnfoundCounts(reverted: 2), script.summary)
+        #expect((snaps + [.head]).map { script.blocks(4, at: $0) } == ["wbcd", "w!cd", "w!xd"], script.summary)
+    }
+
     // MARK: Shards
 
     /// A PG whose object has no shard left but its parity.

@@ -5,6 +5,13 @@ import Wire
 /// Objects that a copy lacks, by object.
 public typealias MissingSet = [ObjectID: MissingObject]
 
+extension MissingSet {
+    /// The intact earlier state that the member has of an object, or else of its head.
+    func outdatedCopy(of object: ObjectID) -> MissingObject? {
+        [object, object.head].compactMap { self[$0] }.first { $0.have != .zero }
+    }
+}
+
 /// What a member has to do to share the authoritative history: which of its entries are divergent, which objects it
 /// lacks, and which it has to remove. The primary computes this for every member, including itself.
 public struct LogMerge: Sendable {

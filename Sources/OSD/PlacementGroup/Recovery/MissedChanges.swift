@@ -35,16 +35,22 @@ struct MissedChanges {
     /// The ranges in which an object's version may differ from the base. The base is an earlier state of that object, or
     /// of the head that it was cloned from. Nil if the log does not know.
     ///
-    /// Also nil if another clone was made in between, because the object should share its blocks with that clone.
-    func changedRanges(of object: ObjectID, at version: Version, since base: PushBase) -> RangeSet<UInt64>? {
+    /// - Parameter acrossClones: if false, the result is also nil when another clone was made in between. A pushed
+    /// object should share its blocks with that clone.
+    func changedRanges(of object: ObjectID, at version: Version, since base: PushBase, acrossClones: Bool = false)
+        -> RangeSet<UInt64>?
+    {
         let later = (changes[object.head] ?? []).filter { $0.version > base.version }
         // A clone's log entry does not record the head's version, so take it from the head's next entry.
         guard later.first(where: { $0.snap == base.snap })?.prior == base.version else { return nil }
         var (ranges, reached) = (RangeSet<UInt64>(), base)
         for change in later {
             if change.kind == .clone, reached.snap == .head {
-                guard change.snap == object.snap else { return nil }
-                reached = PushBase(snap: change.snap, version: change.version)
+                if change.snap == object.snap {
+                    reached = PushBase(snap: change.snap, version: change.version)
+                } else if !acrossClones {
+                    return nil
+                }
             } else if change.snap == reached.snap {
                 guard change.kind == .modify, change.prior == reached.version, let blocks = change.blocks else {
                     return nil

@@ -44,7 +44,7 @@ extension PlacementGroup {
     /// otherwise.
     private func outdatedBase(for object: ObjectID, on osd: OSDID) -> (base: PushBase, changed: [Range<UInt64>])? {
         let missingItems = osd == me ? missing : members[osd]?.missing ?? [:]
-        guard let outdated = [object, object.head].compactMap({ missingItems[$0] }).first(where: { $0.have != .zero }),
+        guard let outdated = missingItems.outdatedCopy(of: object),
             outdated.object == object || copyCount(of: object.head) >= 2
                 || (osd == me ? host.isFull : members[osd]?.isFull == true)
         else { return nil }

@@ -4,12 +4,13 @@ import Protocol
 struct RangeSearch {
     /// The ranges that are still to be read, the next one last.
     private var pending: [Range<UInt64>] = []
-    private(set) var unreadable = RangeSet<UInt64>()
+    private(set) var unreadable: RangeSet<UInt64>
 
-    /// The ranges are widened to whole blocks.
-    init(of ranges: some Sequence<Range<UInt64>>) {
-        let limit = UInt64(ScrubLimits.readSize)
-        for range in RangeSet(ranges.map { BlockSpan(touching: $0).bytes }).ranges {
+    /// The ranges are widened to whole blocks. Skipped blocks count as unreadable.
+    init(of ranges: some Sequence<Range<UInt64>>, skipping skipped: RangeSet<UInt64> = RangeSet()) {
+        let limit = UInt64(ScrubLimits.readSize), blocks = RangeSet(ranges.map { BlockSpan(touching: $0).bytes })
+        unreadable = blocks.intersection(skipped)
+        for range in blocks.subtracting(skipped).ranges {
             pending += stride(from: range.lowerBound, to: range.upperBound, by: Int(limit)).map {
                 $0..<min($0 + limit, range.upperBound)
             }

@@ -18,15 +18,27 @@ struct BlockLoss {
     let foundAt: UInt64
 }
 
+/// A copy that may have blocks of a version.
+private struct BlockSource {
+    let osd: OSDID
+    let object: ObjectID
+    let version: Version
+    /// The blocks that have changed since an outdated copy was written.
+    var stale = RangeSet<UInt64>()
+}
+
 /// A search for the bad blocks of the primary's copy, and then for these blocks in other copies.
 private struct CopySearch {
     let version: Version
     var ranges: RangeSearch
-    /// The OSD that is being read, followed by those that are read next.
-    var sources: ArraySlice<OSDID>
+    /// The copy that is being read, followed by those that are read next.
+    var sources: ArraySlice<BlockSource>
     /// The number of the present read, and when it began.
     var read: (serial: UInt32, since: UInt64) = (0, 0)
     var hasPatched = false
+
+    /// The OSD that is being read.
+    var osd: OSDID? { sources.first?.osd }
 }
 
 /// Saves the readable blocks of objects that no OSD can read completely.
@@ -91,10 +103,29 @@ final class Salvager<Host: PGHost> {
         let silent = pg.comparedOSDs(of: .object(object)).filter { osd in !finding.shards.contains { $0.osd == osd } }
         let others = finding.shards.filter { $0.osd != pg.me && $0.errors == .readError }.map(\.osd) + silent.sorted()
         let stored = host.extents(of: object, offset: 0, length: host.size(of: object) ?? 0)
+        let version = store.version(of: object)
+        let current = ([pg.me] + others).map { BlockSource(osd: $0, object: object, version: version) }
         copySearches[object] = CopySearch(
-            version: store.version(of: object), ranges: RangeSearch(of: stored), sources: [pg.me] + others[...])
+            version: version, ranges: RangeSearch(of: stored),
+            sources: ArraySlice(current + outdatedCopies(of: object, at: version)))
         continueCopySearch(of: object)
         return true
+    }
+
+    /// The members' earlier states of an object, or of the head that it was cloned from, if the log knows all changes
+    /// since.
+    private func outdatedCopies(of object: ObjectID, at version: Version) -> [BlockSource] {
+        var changes = MissedChanges()
+        changes.indexNewEntries(pg.log) { $0.head == object.head }
+        return pg.members.compactMap { member in
+            guard member.osd != pg.me, let copy = member.missing.outdatedCopy(of: object),
+                !pg.scrubber.damage.needsRepair(copy.object, on: member.osd)
+            else { return nil }
+            let base = PushBase(snap: copy.object.snap, version: copy.have)
+            return changes.changedRanges(of: object, at: version, since: base, acrossClones: true).map {
+                BlockSource(osd: member.osd, object: copy.object, version: copy.have, stale: $0)
+            }
+        }
     }
 
     private func needsCopySearch(_ finding: InconsistentObject) -> Bool {
@@ -117,23 +148,25 @@ final class Salvager<Host: PGHost> {
 
     private func continueCopySearch(of object: ObjectID) {
         guard var search = copySearches[object] else { return }
-        if search.ranges.next == nil {
+        while search.ranges.next == nil {
             let unreadable = search.ranges.unreadable
             search.sources.removeFirst()
-            guard !search.sources.isEmpty, !unreadable.isEmpty else { return endCopySearch(of: object, unreadable) }
-            search.ranges = RangeSearch(of: unreadable.ranges)
+            guard let source = search.sources.first, !unreadable.isEmpty else {
+                return endCopySearch(of: object, unreadable)
+            }
+            search.ranges = RangeSearch(of: unreadable.ranges, skipping: source.stale)
         }
         search.read = (pg.nextSerial(), host.nowMilliseconds)
         copySearches[object] = search
-        requestBlocks(of: object, search)
+        requestBlocks(for: search)
     }
 
-    private func requestBlocks(of object: ObjectID, _ search: CopySearch) {
+    private func requestBlocks(for search: CopySearch) {
         guard let source = search.sources.first, let range = search.ranges.next else { return }
         let read = BlockRead(
-            serial: search.read.serial, object: object, version: search.version, blocks: BlockSpan(touching: range)
-        )
-        source == pg.me ? readBlocks(read, for: pg.me) : pg.send(.scrub(.readBlocks(read)), to: source)
+            serial: search.read.serial, object: source.object, version: source.version,
+            blocks: BlockSpan(touching: range))
+        source.osd == pg.me ? readBlocks(read, for: pg.me) : pg.send(.scrub(.readBlocks(read)), to: source.osd)
     }
 
     /// Reads this OSD's copy for the primary. That fails if the copy has another version.
@@ -157,9 +190,11 @@ final class Salvager<Host: PGHost> {
     /// Handles the result of a read; nil if it has failed.
     func blocksRead(serial: UInt32, _ data: Bytes?, by osd: OSDID) {
         guard let object = copySearches.first(where: { $0.value.read.serial == serial })?.key,
-            var search = copySearches[object], search.sources.first == osd, let range = search.ranges.next
+            var search = copySearches[object], search.osd == osd, let range = search.ranges.next
         else { return }
         guard store.version(of: object) == search.version else { return endCopySearch(of: object, nil) }
+        // An outdated copy may end within a block.
+        let data = data.flatMap { osd == pg.me || covers($0, range, of: object) ? $0 : nil }
         if let data, osd != pg.me {
             guard patch(object, range, with: data) else { return endCopySearch(of: object, nil) }
             search.hasPatched = true
@@ -178,14 +213,17 @@ final class Salvager<Host: PGHost> {
             .zero(object, offset: range.lowerBound, length: UInt64(range.count)),
             .write(object, offset: range.lowerBound, data: data),
         ])
-        let end = min(range.upperBound, host.size(of: object) ?? 0)
-        return range.lowerBound + UInt64(data.count) == end && pg.patchLocalCopy(of: object, with: transaction)
+        return covers(data, range, of: object) && pg.patchLocalCopy(of: object, with: transaction)
+    }
+
+    private func covers(_ data: Bytes, _ range: Range<UInt64>, of object: ObjectID) -> Bool {
+        range.lowerBound + UInt64(data.count) == min(range.upperBound, host.size(of: object) ?? 0)
     }
 
     /// The session to an OSD was reset.
     func repeatCopySearches(to osd: OSDID) {
-        for (object, search) in copySearches.sorted(by: { $0.key < $1.key }) where search.sources.first == osd {
-            requestBlocks(of: object, search)
+        for (_, search) in copySearches.sorted(by: { $0.key < $1.key }) where search.osd == osd {
+            requestBlocks(for: search)
         }
     }
 
@@ -193,7 +231,7 @@ final class Salvager<Host: PGHost> {
     private func endUnansweredCopySearches() {
         for (object, search) in copySearches.sorted(by: { $0.key < $1.key }) {
             let isOverdue = host.nowMilliseconds - search.read.since >= SalvageLimits.readTimeout
-            if isOverdue || search.sources.first.map(host.isUp) == false { endCopySearch(of: object, nil) }
+            if isOverdue || search.osd.map(host.isUp) == false { endCopySearch(of: object, nil) }
         }
     }
 
