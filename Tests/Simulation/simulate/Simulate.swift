@@ -130,6 +130,8 @@ struct SimulationCommand: Sendable {
     static let manySeeds = 40
     /// The same for the events of compression, which replace the branches in its runs.
     static let manyCompressingSeeds = 8
+    /// A seed that takes this long is named: it may have found a loop of retries.
+    static let slowSeedSeconds = 300
 
     /// Runs the seeds, and returns the exit status.
     func run() -> Int32 {
@@ -231,7 +233,10 @@ struct SimulationCommand: Sendable {
                     return next
                 }
                 guard seeds.contains(seed) else { return }
+                let began = Self.seconds
                 var result = SeedResult(seed: seed, options: options)
+                let took = Int(Self.seconds - began)
+                if took >= Self.slowSeedSeconds { Simulate.warn("seed \(seed) took \(took) s") }
                 if runsTwice, SeedResult(seed: seed, options: options).digest != result.digest {
                     result.problems.append("seed \(seed): two runs of it differ")
                 }

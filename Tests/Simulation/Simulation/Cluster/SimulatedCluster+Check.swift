@@ -101,6 +101,7 @@ extension SimulatedCluster {
     /// Ends the faults, and reads everything once more when the cluster has settled.
     func settle() throws -> [String] {
         try endFaults()
+        waitForLongBackoff()
         guard becomesIdle() else {
             let pending = clients.compactMap { $0?.pendingOperations }
             return ["the cluster did not come to rest, clients wait for \(pending): \(states)"]

@@ -30,6 +30,12 @@ extension SimulatedCluster {
         network.quality = { _, _ in LinkQuality() }
     }
 
+    /// Waits for a backoff that is longer than the cluster may take to come to rest. A sick OSD returns whenever the
+    /// others are down, and each new demotion doubles its backoff of 30 seconds.
+    func waitForLongBackoff() {
+        if demotions > 2 { _ = run(seconds: 30 << min(demotions - 1, 7)) { !hasSlowOSD } }
+    }
+
     private var wasSick: Bool { Sickness.allCases.contains { faults[$0.rawValue] != nil } }
 
     /// Makes an OSD sick, and waits until it may be set aside. The next faults happen in that state. A run has at most
