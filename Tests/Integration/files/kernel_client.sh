@@ -6,6 +6,8 @@ set -eu
 
 attach() { mkdir -p "$1" && mount -t ceph "$MONITOR:/" "$1" -o "name=$2,secret=$3,mds_namespace=files,ms_mode=prefer-crc,noshare${4:-}"; }
 same() { [ "$1" = "$2" ] || { echo "guest: '$1' is not '$2'" && exit 1; }; }
+# Busybox's cat sometimes prints a file twice, on Ceph too, if another mount has just written it.
+content() { dd if="$1" 2>/dev/null; }
 refused() { if timeout 120 "$@" 2>/errors; then echo "guest: $* has succeeded" && exit 1; fi; }
 
 ip route add default via 10.0.2.2
@@ -35,7 +37,7 @@ rmdir /one/$mail/.snap/monday
 for number in 1 2 3; do
   echo old >/one/rewritten
   echo $number >/two/rewritten
-  same "$(dd if=/one/rewritten 2>/dev/null)" $number
+  same "$(content /one/rewritten)" $number
 done
 
 # A program is mapped while another mount has it open for writing. Byte 9 of its header is unused.
@@ -51,7 +53,7 @@ exec 4<&-
 
 echo text >/one/readable
 attach /mixed mixed "$MIXED" ,recover_session=clean
-same "$(cat /mixed/readable)" text
+same "$(content /mixed/readable)" text
 # Ceph 16 accepts this write, although the key may only read here.
 if "$IS_NACRE"; then
   refused sh -c 'echo more >>/mixed/readable'
@@ -65,11 +67,11 @@ sync /mixed/tree/new
 ls /mixed/$mail
 echo "guest: awaits an eviction"
 until [ -e /two/volumes/evicted ]; do sleep 1; done
-same "$(cat /two/tree/new)" mixed
+same "$(content /two/tree/new)" mixed
 echo again >/two/$mail/file
-until [ "$(cat /mixed/$mail/file)" = again ]; do sleep 1; done
+until [ "$(content /mixed/$mail/file)" = again ]; do sleep 1; done
 echo recovered >/mixed/tree/new
-same "$(dd if=/one/tree/new 2>/dev/null)" recovered
+same "$(content /one/tree/new)" recovered
 dmesg | grep 'auto reconnect'
 
 echo "guest: writes"
@@ -81,7 +83,7 @@ until [ -e /two/volumes/stop ]; do
   for directory in . $mail; do
     echo $number >/two/"$directory"/new
     mv /two/"$directory"/new /two/"$directory"/last
-    same "$(cat /one/"$directory"/last)" $number
+    same "$(content /one/"$directory"/last)" $number
   done
 done
 same "$(wc -l </one/log)" $number
