@@ -101,10 +101,9 @@ extension SimulatedCluster {
     /// Ends the faults, and reads everything once more when the cluster has settled.
     func settle() throws -> [String] {
         try endFaults()
-        waitForLongBackoff()
-        guard becomesIdle() else {
+        guard becomesIdle() || hasFinishedWork && waitForBackoff() && becomesIdle() else {
             let pending = clients.compactMap { $0?.pendingOperations }
-            return ["the cluster did not come to rest, clients wait for \(pending): \(states)"]
+            return ["the cluster did not come to rest, clients wait for \(pending): \(states); \(healthText)"]
         }
         // The last fault may have restarted this client.
         guard let reader = clients[0], run(seconds: 30, until: { reader.hasMap }), reader.readAll() else {
@@ -163,9 +162,13 @@ extension SimulatedCluster {
         return false
     }
 
+    var healthText: String { send("health", [:]).map { String($0.output) } ?? "health has no answer" }
+
+    var isAtRest: Bool { hasFinishedWork && !hasSlowOSD }
+
     /// True when the cluster is clean, and no trimming, rewriting or request is in progress.
-    var isAtRest: Bool {
-        isClean && isTrimmed && !hasSlowOSD && rewritingOSDs.isEmpty && clients.allSatisfy { $0?.isIdle != false }
+    private var hasFinishedWork: Bool {
+        isClean && isTrimmed && rewritingOSDs.isEmpty && clients.allSatisfy { $0?.isIdle != false }
     }
 
     /// The OSDs that still have data to compress.

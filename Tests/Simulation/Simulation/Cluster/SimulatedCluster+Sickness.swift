@@ -30,10 +30,13 @@ extension SimulatedCluster {
         network.quality = { _, _ in LinkQuality() }
     }
 
-    /// Waits for a backoff that is longer than the cluster may take to come to rest. A sick OSD returns whenever the
-    /// others are down, and each new demotion doubles its backoff of 30 seconds.
-    func waitForLongBackoff() {
-        if demotions > 2 { _ = run(seconds: 30 << min(demotions - 1, 7)) { !hasSlowOSD } }
+    /// Waits for as long as health says that a repaired OSD stays demoted. False if health names no such OSD. A sick OSD
+    /// returns whenever the others are down, and each new demotion doubles its backoff.
+    func waitForBackoff() -> Bool {
+        guard let wait = healthText.firstMatch(of: /it must wait for another (\d+) s/), let seconds = UInt64(wait.1)
+        else { return false }
+        run(milliseconds: seconds * 1000)
+        return true
     }
 
     private var wasSick: Bool { Sickness.allCases.contains { faults[$0.rawValue] != nil } }

@@ -106,8 +106,6 @@ public final class SimulatedCluster {
     var lastRefusal = ""
     /// The disk that has lost bits, if any: the others have the data that it loses.
     var rottingDisk: Int?
-    /// How often the monitors have demoted a slow OSD.
-    var demotions = 0
     /// An earlier state of a disk, which may be restored later.
     var backup: SimulatedDisk?
     /// The hosts of renamed machines in the CRUSH hierarchy, by OSD number. They keep their numbers, so that no data

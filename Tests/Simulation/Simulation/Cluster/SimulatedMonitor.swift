@@ -78,10 +78,7 @@ final class SimulatedMonitor: MonitorProcess, NetworkProcess {
         isAlive = false
         messenger.kill()
     }
-    func logNotice(_ line: String) {
-        if line.contains(" is demoted in epoch ") { cluster.demotions += 1 }
-        cluster.trace("\(identity.entity): \(line)")
-    }
+    func logNotice(_ line: String) { cluster.trace("\(identity.entity): \(line)") }
     func report(_ line: String) { logNotice(line) }
 
     // MARK: NetworkProcess
