@@ -116,7 +116,7 @@ final class SimulatedQuorum {
     private func member(_ hostID: MemberID) -> MemberID { host(hostID).original ?? hostID }
 
     func start(_ id: MemberID) {
-        let host = host(id), drift = omission == .evenClocks ? 300 : 24
+        let host = host(id), drift = omission == .evenClocks ? 700 : 24
         guard host.core == nil, !host.isGone else { return }
         nextRun += 1
         host.run = nextRun
@@ -243,7 +243,12 @@ final class SimulatedQuorum {
 
     private func perform(_ action: ConsensusAction, at id: MemberID, _ host: Host) throws {
         switch action {
-        case .send(let message, let to): send(message, from: id, to: to)
+        case .send(let message, let to):
+            // Leases hide almost all consequences of a forgotten promise.
+            if case .promise(let ballot, _, _) = message, host.disk.word.promised < ballot {
+                throw Finding(description: "member \(id) promises \(ballot) before its disk has that")
+            }
+            send(message, from: id, to: to)
         case .persist(let write):
             let isForgotten =
                 switch write.record {

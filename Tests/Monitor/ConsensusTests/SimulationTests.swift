@@ -55,8 +55,8 @@ import Wire
     /// `NACRE_SEEDS`.
     @Test(.enabled(if: getenv("NACRE_SEEDS") != nil, "needs NACRE_SEEDS"), arguments: SimulatedQuorum.Omission.allCases)
     func simulationFailsIfAnyProtocolRuleIsOmitted(_ omission: SimulatedQuorum.Omission) {
-        let noticed = (0..<UInt64(Self.seeds)).first { Self.run($0, omission).0 != nil }
-        if getenv("NACRE_SEEDS") != nil { print("without \(omission): seed \(noticed ?? .max)") }
+        let noticed = (0..<UInt64(Self.seeds)).lazy.compactMap { Self.run($0, omission).0 }.first
+        print("without \(omission): \(noticed?.prefix(120) ?? "no failure")")
         #expect(noticed != nil, "nothing went wrong without '\(omission)'")
     }
 }
