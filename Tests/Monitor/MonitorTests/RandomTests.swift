@@ -14,14 +14,15 @@ import Wire
     @Test(arguments: seeds)
     func randomEventsKeepMapLogConsistent(seed: UInt64) throws {
         let run = try RandomRun(seed: seed)
-        for step in 0..<400 {
+        var hasAllRestarts: Bool { run.restarts > 3 && run.lostProposals > 0 && run.storedProposals > 0 }
+        for step in 0..<2000 where step < 400 || !hasAllRestarts {
             try run.step()
             try run.check("seed \(seed), step \(step)")
         }
         try run.settle()
         try run.check("seed \(seed), at the end")
         // Every kind of step has done something.
-        #expect(run.restarts > 3 && run.lostProposals > 0 && run.storedProposals > 0, "seed \(seed)")
+        #expect(hasAllRestarts, "seed \(seed)")
         #expect(run.world.map.epoch > Epoch(50), "seed \(seed)")
     }
 }
