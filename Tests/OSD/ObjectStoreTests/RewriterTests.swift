@@ -391,7 +391,8 @@ extension Harness {
     }
 
     @Test(arguments: [4096, 2 * unit]) func overwritesOfAFullStoreFailOnlyIfTheDataGrows(length: Int) throws {
-        var harness = try store(delay: 1000, capacity: 14 << 20)
+        // The reserve must exceed the gaps that even a tiny store has, which are about half a MiB.
+        var harness = try store(delay: 1000, capacity: 32 << 20)
         var count = 0
         while harness.store.fullness < .full {
             try harness.write(count, 2 * unit)
@@ -403,7 +404,9 @@ extension Harness {
             let offset = harness.chooser.number(0..<2 * unit / length) * length
             return try harness.order(harness.chooser.number(0..<count), at: offset, length)
         }
-        for _ in 0..<150 { try #require(try overwrite(), "\(harness.store.usage) \(harness.saved)") }
+        for _ in 0..<max(150, (2 << 20) / length) {
+            try #require(try overwrite(), "\(harness.store.usage) \(harness.saved)")
+        }
         #expect(harness.store.counters.delayedWrites > 0)
         harness.workload.isCompressible = false
         #expect(try (0..<2000).contains { _ in try !overwrite() })
