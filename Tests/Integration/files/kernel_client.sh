@@ -6,7 +6,7 @@ set -eu
 
 attach() { mkdir -p "$1" && mount -t ceph "$MONITOR:/" "$1" -o "name=$2,secret=$3,mds_namespace=files,ms_mode=prefer-crc,noshare${4:-}"; }
 same() { [ "$1" = "$2" ] || { echo "guest: '$1' is not '$2'" && exit 1; }; }
-# Busybox's cat sometimes prints a file twice, on Ceph too, if another mount has just written it.
+# With busybox's cat, a file that another mount had just written appeared twice on a real Ceph. The cause is unknown.
 content() { dd if="$1" 2>/dev/null; }
 refused() { if timeout 120 "$@" 2>/errors; then echo "guest: $* has succeeded" && exit 1; fi; }
 

@@ -244,7 +244,7 @@ final class SimulatedQuorum {
     private func perform(_ action: ConsensusAction, at id: MemberID, _ host: Host) throws {
         switch action {
         case .send(let message, let to):
-            // Leases hide almost all consequences of a forgotten promise.
+            // The other checks miss a forgotten promise, even in a thousand seeds.
             if case .promise(let ballot, _, _) = message, host.disk.word.promised < ballot {
                 throw Finding(description: "member \(id) promises \(ballot) before its disk has that")
             }
