@@ -129,10 +129,13 @@ extension SimulatedCluster {
             let before = primaryPGs.map(\.lastDeepScrub).max() ?? 0
             run(milliseconds: 1500)
             clients[0]?.repairAll()
-            let isDone = run(seconds: 30) {
-                isClean && primaryPGs.allSatisfy { $0.lastDeepScrub > before && $0.scrubErrors == 0 }
-            }
-            if isDone { return true }
+            var remaining: Int { primaryPGs.count { $0.lastDeepScrub <= before || $0.scrubErrors > 0 } }
+            // PGs that share a slow disk take turns, so the wait continues while some of them finish.
+            var earlier: Int
+            repeat {
+                earlier = remaining
+                if run(seconds: 30, until: { isClean && remaining == 0 }) { return true }
+            } while remaining < earlier
         }
         return false
     }
