@@ -90,7 +90,7 @@ know_suite() {
   printf 'deb [signed-by=%s] http://deb.debian.org/debian %s main\n' /usr/share/keyrings/debian-archive-keyring.gpg "$1" >"$lists.list"
   guest_apt=(-o "Dir::Etc::SourceList=$lists.list" -o Dir::Etc::SourceParts=/dev/null -o "Dir::State::Lists=$lists"
     -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache=)
-  bounded 300 apt-get "${guest_apt[@]}" update >"$work/log/apt.log" 2>&1 || fail "apt-get update of $1: $(tail -n 1 "$work/log/apt.log")"
+  bounded 300 apt-get "${guest_apt[@]}" update --error-on=any >"$work/log/apt.log" 2>&1 || fail "apt-get update of $1: $(tail -n 1 "$work/log/apt.log")"
 }
 
 copy_program() {
