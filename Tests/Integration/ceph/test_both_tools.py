@@ -140,6 +140,27 @@ def test_a_hidden_snapshot_keeps_its_parent(tools, first, second):
         tools.run(first, "rm", name)
 
 
+@pytest.mark.parametrize("tool", ["ours", "theirs"])
+@pytest.mark.parametrize("remove_before", [False, True])
+def test_rollback_to_a_flat_snapshot_with_a_hole_releases_the_parent(tools, tool, remove_before):
+    tools.make_gold()
+    tools.run("theirs", "clone", "--image-feature", "layering", "/gold@s", "/kid")
+    tools.run("theirs", "snap", "create", "/kid@first")
+    tools.run("theirs", "flatten", "/kid")
+    with tools.open("kid") as image:
+        image.discard(OBJECT, OBJECT)
+    tools.run("theirs", "snap", "create", "/kid@flat")
+    tools.run("ours", "snap", "rollback", "/kid@first")
+    tools.run("theirs", "snap", "rm", "/gold@s")
+    commands = [("snap", "rm", "/kid@first"), ("snap", "rollback", "/kid@flat")]
+    for command in commands if remove_before else reversed(commands):
+        tools.refused("theirs", "rm", "/gold", status=errno.ENOTEMPTY)
+        tools.run(tool, *command)
+    tools.refused(tool, "flatten", "/kid", status=errno.EINVAL)
+    tools.run("theirs", "rm", "/gold")
+    tools.check("kid", patched(GOLD, OBJECT, bytes(OBJECT)))
+
+
 @pytest.mark.parametrize("snapshot_first", [False, True])
 def test_parent_is_removable_after_a_rollback_and_a_second_flatten(tools, snapshot_first):
     tools.make_gold()

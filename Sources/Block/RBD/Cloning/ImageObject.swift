@@ -51,6 +51,8 @@ package struct ImageObject: Sendable {
         guard try await images.performGuarded(steps, on: ImageNaming.header(id), name) else {
             throw RBDError(errno: Errno.tryAgain, "image '\(images.displayName(name))' has changed meanwhile")
         }
+        // A failure leaves a stale entry in the parent, which Nacre's commands remove.
+        try? await ImageClones(images).detachFromParent(header.parents, id, name)
     }
 
     /// True if the snapshot lacks the object, and either the snapshot or the image, but not both, inherits parent data
