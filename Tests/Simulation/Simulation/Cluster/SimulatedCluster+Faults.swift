@@ -251,13 +251,13 @@ extension SimulatedCluster {
     // MARK: Adding and removing OSDs
 
     /// Repeats a command until it succeeds; nil when it is refused permanently.
-    func send(_ words: String, _ arguments: [String: String]) -> CommandReply? {
+    func send(_ words: String, _ arguments: [String: String], timeout: UInt64 = 30) -> CommandReply? {
         var refusal = "no answer"
         defer { lastRefusal = refusal }
         for _ in 0..<40 {
             let number = administrator.command(words, arguments)
             var reply: CommandReply?
-            let isAnswered = run(seconds: 30) {
+            let isAnswered = run(seconds: timeout) {
                 reply = reply ?? administrator.takeReply(number)
                 return reply != nil
             }
@@ -284,8 +284,9 @@ extension SimulatedCluster {
     /// Registers a new disk and starts its OSD.
     private func register(host: String) throws {
         let store = newStoreID()
+        // The timeout outlasts a network outage. A command that ran after it would add an OSD without a disk.
         guard
-            let reply = send("osd new", ["uuid": "\(store)", "host": host, "weight": "1"]),
+            let reply = send("osd new", ["uuid": "\(store)", "host": host, "weight": "1"], timeout: 180),
             let number = Int(String(decoding: reply.output.array, as: UTF8.self)), number < Self.limit
         else { return }
         precondition(disks[number] == nil, "osd.\(number) is given twice")
