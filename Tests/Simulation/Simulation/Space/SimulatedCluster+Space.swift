@@ -208,7 +208,13 @@ extension SimulatedCluster {
         let objects = try store.list(range, limit: 100_000)
         let sums = try (0...objects.count).map { try space(of: Array(objects.prefix($0)), in: store) }
         for (index, object) in objects.enumerated() {
-            trace("space on \(osd): \(object) \(sums[index + 1] - sums[index])")
+            let older = objects.prefix(index).filter { $0.isSameObject(as: object) }
+            let bytes = try store.allocatedBytes(of: older + [object]) - store.allocatedBytes(of: older)
+            let data = try store.extents(object, offset: 0, length: StorageLimits.objectSize)
+            let delta = try store.delta(of: object, fromClosestOf: older.reversed())
+            trace(
+                "space on \(osd): \(object) \(sums[index + 1] - sums[index]), allocated \(bytes), data \(data), "
+                    + (delta.map { "differs from \($0.base) in \($0.differences)" } ?? "shares no block"))
         }
     }
 
