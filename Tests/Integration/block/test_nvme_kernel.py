@@ -9,7 +9,7 @@ import pytest
 from harness.disks import MIB
 from harness.hosts import Hosts
 from harness.nvme import connect_lines, host_nqn
-from harness.nvme_guest import FIO, HOST, NVMeGuest
+from harness.nvme_guest import FIO, HOST, NVMeGuest, download_guests
 from harness.nvme_link import LateLink
 from harness.processes import wait_until
 from harness.workspace import Workspace
@@ -62,6 +62,7 @@ class Site:
 
 @pytest.fixture(scope="module")
 def site():
+    download_guests()
     with Workspace() as workspace:
         site = Site(workspace)
         with site.hosts[-1].entered():

@@ -11,6 +11,7 @@ import subprocess
 from pathlib import Path
 
 from .commands import Command
+from .downloads import prepare
 from .loop_devices import unmount_at_exit
 from .osd_disks import new_disk
 from .processes import wait_until
@@ -56,9 +57,7 @@ AGENT_UNIT = "[Unit]\nDefaultDependencies=no\n[Service]\nExecStart=/usr/local/sb
 
 
 def debian_root():
-    command = [TOP / "Tests/System/lib/prepare-debian"]
-    output = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
-    return Path(output.splitlines()[-1])
+    return prepare("prepare-debian")
 
 
 def build_package(workspace, program=NACRE):

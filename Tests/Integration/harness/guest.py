@@ -2,15 +2,14 @@
 
 import re
 import shutil
-import subprocess
 import time
 from pathlib import Path
 
 import pytest
 
 from .commands import Command
+from .downloads import prepare
 from .processes import CommandError, wait_until
-from .workspace import TOP
 
 # Seconds after which a guest counts as hanging.
 GUEST_TIMEOUT = 1200
@@ -22,9 +21,7 @@ class GuestSystem:
 
     def __init__(self, workspace, release=""):
         """`release` names another Debian release for the kernel."""
-        command = [TOP / "Tests/System/lib/prepare-guest", release]
-        output = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True, check=True).stdout
-        self.cache = Path(output.splitlines()[-1])
+        self.cache = prepare("prepare-guest", release)
         self.workspace = workspace
         self.files = workspace / "guest"
         self.files.mkdir()

@@ -4,15 +4,14 @@ import contextlib
 import json
 import re
 import socket
-import subprocess
 import types
 from typing import NamedTuple
 
 from .commands import Command
+from .downloads import prepare
 from .guest import GUEST_TIMEOUT, GuestSystem, run_in_shell
 from .nvme import host_nqn
 from .processes import wait_until
-from .workspace import TOP
 
 HOST = host_nqn(1)
 RELEASES = {"6.1": "", "6.12": "trixie"}
@@ -84,6 +83,13 @@ def start_gateway_for_guests(cluster):
     return address
 
 
+def download_guests():
+    """For tests that start guests in a network namespace, which cannot reach Debian's archive."""
+    for release in RELEASES.values():
+        prepare("prepare-guest", release)
+    prepare("prepare-nvme-tools")
+
+
 class NVMeGuest:
     """A machine with the nvme-cli of its kernel's release. `target` is the address of its port 4420."""
 
@@ -92,8 +98,7 @@ class NVMeGuest:
         system, disk = GuestSystem(workspace, RELEASES[kernel]), ()
         system.add_program("socat")
         if has_tools or RELEASES[kernel]:
-            path = subprocess.check_output([TOP / "Tests/System/lib/prepare-nvme-tools"], text=True).splitlines()[-1]
-            disk = ("-drive", f"file={path},format=raw,if=virtio,snapshot=on")
+            disk = ("-drive", f"file={prepare('prepare-nvme-tools')},format=raw,if=virtio,snapshot=on")
         else:
             for program in "/usr/sbin/nvme", "fio":
                 system.add_program(program)
