@@ -48,12 +48,10 @@ enum CephLockClass {
             let (name, holder, cookie) = try decodeArguments(input) { r throws(WireError) in
                 (try ObjectLock.name(&r), try CephEntity(from: &r), try ObjectLock.name(&r))
             }
-            if let lock = try ImageLock(name, of: context), try !lock.state.holders.isEmpty {
-                return try lock.breakLock(from: holder, cookie)
-            }
             let state = try readStoredState(name, context)
             guard let found = state.holders.first(where: { $0.entity == holder && $0.cookie == cookie }) else {
-                throw .errno(Errno.noEntry)
+                guard let lock = try ImageLock(name, of: context) else { throw .errno(Errno.noEntry) }
+                return try lock.breakLock(from: holder, cookie)
             }
             let broken = Bytes.encoding { w in
                 w.writeName(name)
@@ -91,12 +89,15 @@ enum CephLockClass {
         }
     }
 
-    /// The lock state shown to clients: the image's owner if this is the exclusive lock, otherwise the stored lock.
+    /// The lock state shown to clients. An exclusive lock has one holder, so the image's writer hides the stored lock.
+    /// A command that changes the image does not.
     private static func reportedState(_ name: Name, _ context: any ObjectContext) throws(ClassFailure)
         -> ObjectLock.State
     {
-        if let state = try ImageLock(name, of: context)?.state, !state.holders.isEmpty { return state }
-        return try readStoredState(name, context)
+        let stored = try readStoredState(name, context)
+        guard let lock = try ImageLock(name, of: context) else { return stored }
+        let state = try lock.state
+        return try lock.hasWriter || stored.holders.isEmpty && !state.holders.isEmpty ? state : stored
     }
 
     // MARK: Encoding

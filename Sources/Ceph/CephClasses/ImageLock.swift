@@ -42,9 +42,21 @@ struct ImageLock {
         }
     }
 
+    /// False if the lock has no holder, or if only a command holds it.
+    var hasWriter: Bool {
+        get throws(ClassFailure) { try writer != nil }
+    }
+
     private var holder: ObjectLock.Holder? {
         get throws(ClassFailure) {
             if let change = try changeHolder { return change }
+            return try writer
+        }
+    }
+
+    /// The owner, or else a client that may still have writes in flight.
+    private var writer: ObjectLock.Holder? {
+        get throws(ClassFailure) {
             // Skip Ceph's clients, because they write only while they own the image.
             let openings = try context.readOpenClients().filter { !$0.record.isOfCeph }
             if let owner = try header.owner {

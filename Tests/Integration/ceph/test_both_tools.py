@@ -2,8 +2,10 @@
 
 import errno
 import itertools
+import struct
 
 import pytest
+import rados
 import rbd
 from harness.disks import KIB, MIB, NBDClient, QemuSession, wait_until_closed
 from harness.processes import wait_until
@@ -345,5 +347,20 @@ def test_both_tools_see_the_same_advisory_locks(tools, first, second):
     (lock,) = program.json("lock", "ls", f"{tools.pool}/gold")
     assert lock["id"] == "host1"
     tools.run(second, "lock", "rm", "/gold", "host1", lock["locker"])
+    with tools.open("gold") as image:
+        image.write(b"free", 0)
+
+
+def test_a_command_does_not_hide_an_advisory_lock(tools):
+    tools.make_gold()
+    tools.run("theirs", "lock", "add", "/gold", "host1")
+    # The lease of a command: its client and its watch.
+    with tools.open("gold", read_only=True) as image, rados.WriteOpCtx() as operation:
+        tools.ioctx.set_omap(operation, ("nacre_resizing",), (struct.pack("<QQ", 7, 8),))
+        tools.ioctx.operate_write_op(operation, f"rbd_header.{image.id()}")
+    (lock,) = tools.ceph.rbd.json("lock", "ls", f"{tools.pool}/gold")
+    assert lock["id"] == "host1"
+    tools.run("theirs", "lock", "rm", "/gold", "host1", lock["locker"])
+    assert [lock["id"] for lock in tools.ceph.rbd.json("lock", "ls", f"{tools.pool}/gold")] == ["auto 8"]
     with tools.open("gold") as image:
         image.write(b"free", 0)
