@@ -64,6 +64,20 @@ import Testing
         }
     }
 
+    /// Each snapshot has one of two states. A search that kept all combinations would never end.
+    @Test(arguments: [UInt64(1), 2, 3, 4])
+    func unreadSnapshotsDoNotMultiplyTheStates(valueAtFirstSnapshot value: UInt64) {
+        let verdict = isRight { scenario in
+            for snap in UInt64(1)...64 {
+                let writes = [1, 2].map { scenario.history.begin(client: $0, [.write(0..<1, UInt64($0))]) }
+                for number in writes { scenario.history.end(number, Outcome()) }
+                scenario.write(3, [snap])
+            }
+            scenario.read(value, at: 1)
+        }
+        #expect(verdict == (value <= 2))
+    }
+
     @Test func writeWithoutSnapshotContextMakesNoClone() {
         for value: UInt64 in [1, 2] {
             let verdict = isRight { scenario in

@@ -11,6 +11,14 @@ public struct ObjectHistory: Sendable {
         /// The answer; nil when there was none. Then the request took effect at any time after its beginning, or never.
         public var outcome: ObjectModel.Outcome?
 
+        /// The snapshot that it reads, or rolls back to.
+        fileprivate var snapshot: UInt64? {
+            if case .rollback(let snap)? = steps.first { snap } else { scope.snap }
+        }
+
+        /// False for a read without an answer, which proves nothing.
+        fileprivate var matters: Bool { outcome != nil || steps.contains(where: \.isWrite) }
+
         /// True for a single read of the head, and a single write of other blocks.
         fileprivate func mayPass(_ other: Operation) -> Bool {
             guard steps.count == 1, other.steps.count == 1, scope.snap == nil, case .read(let read) = steps[0],
@@ -136,18 +144,21 @@ private struct Search {
     /// The pending requests, by slot.
     private var slots: [Int?] = []
     private var slotOfRequest: [Int: Int] = [:]
+    /// By snapshot, the number of pending and future requests that need its state.
+    private var uses: [UInt64: Int] = [:]
 
     /// The most other requests that may change the state at one answer, before the answered one.
     private let depth: Int
 
-    init(_ operations: [ObjectHistory.Operation], depth: Int) { (self.operations, self.depth) = (operations, depth) }
+    init(_ operations: [ObjectHistory.Operation], depth: Int) {
+        (self.operations, self.depth) = (operations, depth)
+        for snap in operations.filter(\.matters).compactMap(\.snapshot) { uses[snap, default: 0] += 1 }
+    }
 
     var pendingNumbers: [Int] { slotOfRequest.keys.sorted() }
 
     mutating func begin(_ number: Int) {
-        let operation = operations[number]
-        // A read without an answer proves nothing.
-        if operation.outcome == nil, !operation.steps.contains(where: \.isWrite) { return }
+        guard operations[number].matters else { return }
         let free = slots.firstIndex(of: nil) ?? slots.count
         precondition(free < 64, "more than 64 requests under way on an object")
         if free == slots.count { slots.append(number) } else { slots[free] = number }
@@ -158,6 +169,7 @@ private struct Search {
     mutating func end(_ number: Int) -> Bool {
         guard let target = slotOfRequest[number] else { preconditionFailure("\(number) was not begun") }
         let bit: UInt64 = 1 << UInt64(target)
+        if let snap = operations[number].snapshot { uses[snap, default: 0] -= 1 }
         let unanswered = slots.enumerated().reduce(UInt64(0)) { mask, slot in
             slot.element.map { operations[$0].outcome == nil } == true ? mask | 1 << UInt64(slot.offset) : mask
         }
@@ -169,6 +181,8 @@ private struct Search {
         while var (next, others) = open.popFirst() {
             if next.settled & bit != 0 {
                 next.settled &= ~bit
+                // Otherwise each snapshot that races with a write, and that nobody reads, doubles the candidates.
+                next.state.forgetStates { uses[$0, default: 0] == 0 }
                 _ = found.insert(next)
                 continue
             }
@@ -205,8 +219,7 @@ private struct Search {
     }
 
     private func isAboutRemoved(_ operation: ObjectHistory.Operation) -> Bool {
-        if case .rollback(let snap)? = operation.steps.first { return removed.contains(snap) }
-        return operation.scope.snap.map { removed.contains($0) } ?? false
+        operation.snapshot.map { removed.contains($0) } ?? false
     }
 
     /// The result of applying `number`, in its slot, to a possibility; nil when it cannot come next.

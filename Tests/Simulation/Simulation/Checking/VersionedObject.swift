@@ -20,7 +20,8 @@ public struct VersionedObject: Hashable, Sendable {
 
     private struct Kept: Hashable {
         var snap: UInt64
-        var object: ObjectModel
+        /// Nil once no request needs it.
+        var object: ObjectModel?
     }
 
     /// The present state.
@@ -73,6 +74,13 @@ public struct VersionedObject: Hashable, Sendable {
         sequence = scope.sequence
     }
 
+    /// Forgets its states at snapshots that nobody will read. It still knows that it existed at them.
+    mutating func forgetStates(where isUnused: (UInt64) -> Bool) {
+        for index in kept.indices where kept[index].object != nil && isUnused(kept[index].snap) {
+            kept[index].object = nil
+        }
+    }
+
     /// True when only deleted snapshots need the remaining versions: then they may disappear at any time.
     public func isTrimmable(_ removed: Set<UInt64>) -> Bool {
         !head.exists && sequence > 0 && kept.allSatisfy { removed.contains($0.snap) }
@@ -80,7 +88,7 @@ public struct VersionedObject: Hashable, Sendable {
 
     /// The object, for a failing run.
     public var description: String {
-        let versions = kept.map { " \($0.snap): \($0.object.description)" }.joined()
+        let versions = kept.map { " \($0.snap): \($0.object?.description ?? "unused")" }.joined()
         return sequence == 0 ? head.description : "\(head.description) since \(sequence)\(versions)"
     }
 }
