@@ -351,6 +351,23 @@ def test_both_tools_see_the_same_advisory_locks(tools, first, second):
         image.write(b"free", 0)
 
 
+def test_nacre_removes_an_advisory_lock_while_nbd_writes(tools):
+    tools.make_gold()
+    tools.run("theirs", "lock", "add", "/gold", "host1")
+    (advisory,) = tools.ceph.rbd.json("lock", "ls", f"{tools.pool}/gold")
+    with tools.nbd("gold") as disk:
+        disk.pwrite(b"n", 0)
+        (writer,) = tools.ceph.rbd.json("lock", "ls", f"{tools.pool}/gold")
+        assert writer["id"].startswith("auto ")
+        lockers = {lock["id"]: lock["locker"] for lock in tools.cluster.rbd.json("lock", "ls", f"{tools.pool}/gold")}
+        tools.refused("theirs", "lock", "rm", "/gold", "host1", advisory["locker"], status=errno.ENOENT)
+        tools.run("ours", "lock", "rm", "/gold", "host1", lockers["host1"])
+        disk.pwrite(b"!", 1)
+    with tools.open("gold") as image:
+        image.write(b"free", 2)
+    tools.check("gold", patched(GOLD, 0, b"n!free"))
+
+
 def test_a_command_does_not_hide_an_advisory_lock(tools):
     tools.make_gold()
     tools.run("theirs", "lock", "add", "/gold", "host1")
