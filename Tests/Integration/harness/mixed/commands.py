@@ -388,8 +388,9 @@ def rename_snapshot(s):
     s.check(image)
 
 
-def has_parent(s, image):
-    return "parent" in s.programs["nacre"].json("info", s.spec(image))
+def has_lost_parent(s, image):
+    """Real Ceph keeps the parent in a rollback."""
+    return bool(s.cluster) and "parent" not in s.programs["nacre"].json("info", s.spec(image))
 
 
 def restore_content(s, tool, snapshot):
@@ -397,7 +398,7 @@ def restore_content(s, tool, snapshot):
     image.data = bytearray(snapshot.data)
     # Nacre also restores the parent, or its absence. For librbd, an OSD removes a parent that would show through a hole
     # in the snapshot. The model does not know which objects exist, so it asks. The data is compared in both cases.
-    if tool == "nacre" or image.parent and not snapshot.parent and not has_parent(s, image):
+    if tool == "nacre" or image.parent and not snapshot.parent and has_lost_parent(s, image):
         image.parent = snapshot.parent
         s.model.release()
 
