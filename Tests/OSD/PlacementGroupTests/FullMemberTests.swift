@@ -274,6 +274,28 @@ import Wire
         #expect(script.isClean && texts(script, 3) == texts(script, 0), script.summary)
     }
 
+    /// The target is below the limit for backfill, but one object does not fit.
+    @Test func backfillIsPostponedWhenAnObjectDoesNotFit() {
+        let script = Script(osds: 4)
+        let large = script.objects.sorted()[1]
+        for object in script.objects { script.write("old", on: object) }
+        script.fillLog()
+        var refusals = 0
+        script.host(3).lacksSpace = { object in
+            if object == large { refusals += 1 }
+            return object == large
+        }
+        script.place([0, 1, 3])
+        script.drain { refusals == 1 }
+        script.drain { refusals == 2 || script.primary.statistics.state.contains(.backfillTooFull) }
+        #expect(refusals == 1, script.summary)
+        script.drain { refusals == 2 }
+        #expect(refusals == 2, script.summary)
+        script.host(3).lacksSpace = { _ in false }
+        script.drain()
+        #expect(script.isClean && texts(script, 3) == texts(script, 0), script.summary)
+    }
+
     /// A PG that has lost two of three copies and gets replacements. osd.3 has space only for clients.
     private static func withOneCopy(backfilling osds: [Int32]) -> Script {
         let script = Script(osds: 3 + osds.count)

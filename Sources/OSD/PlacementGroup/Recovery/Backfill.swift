@@ -58,6 +58,8 @@ struct Backfills {
     private(set) var full: Set<OSDID> = []
     /// True if this copy has refused a backfill in this interval, because its remaining space is reserved for clients.
     private(set) var wasRefused = false
+    /// True if this copy has had no space for an object of its backfill since it last refused a reservation.
+    private(set) var hasRefusedObject = false
 
     /// For each full member: the end of the log when its last pruning began, and the earliest time for the next one.
     private var prunings: [OSDID: (version: Version, notBefore: UInt64)] = [:]
@@ -206,5 +208,8 @@ struct Backfills {
     // MARK: The member that is backfilled
 
     /// Records that this copy has refused a backfill for lack of space.
-    mutating func recordRefusal() { wasRefused = true }
+    mutating func recordRefusal() { (wasRefused, hasRefusedObject) = (true, false) }
+
+    /// Records that this copy has had no space for an object of its backfill.
+    mutating func recordRefusedObject() { hasRefusedObject = true }
 }

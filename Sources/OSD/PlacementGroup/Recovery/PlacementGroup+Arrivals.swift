@@ -124,6 +124,7 @@ extension PlacementGroup {
 
     private func refuseForSpace(_ object: ObjectID, from osd: OSDID) {
         copy.abortIncomingPush(of: object)
+        if !info.lastBackfill.covers(object) { backfills.recordRefusedObject() }
         isPrimary ? pullRefused(object) : send(.outOfSpace(object), to: osd)
     }
 

@@ -32,7 +32,8 @@ extension PlacementGroup {
             guard case .replica = phase, let primary else {
                 return host.releaseReservation(.beingBackfilled, for: slot)
             }
-            let canAccept = mayBeBackfilled
+            // An object may not fit although backfill is allowed. The primary would send it again at once.
+            let canAccept = mayBeBackfilled && !backfills.hasRefusedObject
             if !canAccept { backfills.recordRefusal() }
             send(.reserved(canAccept), to: primary)
             if !canAccept { host.releaseReservation(.beingBackfilled, for: slot) }
@@ -90,7 +91,7 @@ extension PlacementGroup {
     }
 
     /// Pauses the backfill of a member that has run out of space. Once no pushes to the member are in flight, its
-    /// reservation is requested again. That request also makes the member release its old reservation.
+    /// reservation is requested again. The member refuses that request, and releases its old reservation.
     func pauseBackfill(of osd: OSDID) {
         guard let backfill = backfills.current(of: osd, at: .running),
             backfill.pending.contains(where: { recovery.lacksSpace(for: $0, on: osd) }), !recovery.isPushing(to: osd)
