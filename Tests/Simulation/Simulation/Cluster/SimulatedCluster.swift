@@ -176,10 +176,9 @@ public final class SimulatedCluster {
     }
 
     func newDisk(_ osd: OSDID, _ store: UniqueID, machine: String) throws -> SimulatedDisk {
-        // Recovery into format 5 shares no single blocks, so copies would differ in runs that count blocks.
+        // A store in format 5 does not restore sharing, so copies would differ in runs that compare their space.
         let disk = try SimulatedDisk(
-            StoreIdentity(cluster: id, osd: osd, store: store), machine: machine,
-            mayBeOld: !(options.runsFull && options.compresses),
+            StoreIdentity(cluster: id, osd: osd, store: store), machine: machine, mayBeOld: !options.runsFull,
             capacity: options.runsFull ? Self.smallCapacity(ofDisk: store.low, seed: seed) : ByteCount(32 << 20))
         // The disk keeps its superblocks: without them there is no store, which would be detected too easily.
         if options.ignoresFlushes { disk.device.ignoresFlushesFrom = StoreLimits.journalStart }
