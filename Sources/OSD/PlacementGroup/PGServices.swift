@@ -137,7 +137,7 @@ struct PGServices<Host: PGHost> {
     func removalFromIndex(of clone: ObjectID, _ snap: SnapID) -> Transaction.Operation {
         pg.removalFromIndex(of: clone, snap)
     }
-    func restoreSharing(of version: ObjectID) { pg.restoreSharing(of: version) }
+    func restoreSharing(of version: ObjectID) { pg.sharing.restore(of: version) }
 
     // MARK: Recovery
 

@@ -269,6 +269,25 @@ extension Script {
         script.expectEqual()
     }
 
+    /// The full target removes its outdated versions, which are the oldest clone and the head. It keeps the others.
+    @Test func keptClonesAreSharedWithAnOlderOneThatArrives() {
+        let setup = Setup(.newest()), script = setup.script, head = script.objects[0]
+        let snaps = writeHistory(setup)
+        script.kill(2)
+        script.drain()
+        setup.remove(snaps[0])
+        script.fillLog(script.objects[1])
+        script.host(2).takesCopies = false
+        script.start(2)
+        script.drain()
+        #expect(script.host(2).size(of: head) == nil && script.host(2).size(of: head.at(snaps[1])) == nil)
+        script.host(2).takesCopies = true
+        script.tick()
+        #expect(script.isClean, script.summary)
+        let calls = script.host(2).reshared
+        #expect(calls.map(\.version.snap) == Array(snaps[2...]) && calls.map(\.older.snap) == Array(snaps[1..<5]))
+    }
+
     @Test func deepScrubOffersOnlyUnchangedBlocksForSharing() {
         let setup = Setup(.newest()), script = setup.script, head = script.objects[0]
         script.store("abcd")

@@ -36,22 +36,12 @@ extension PlacementGroup {
         guard !part.isLast else {
             steps += copy.clearMissing(object)
             commit(Transaction(steps), .objectStored(object, part.version, interval: interval, from: osd))
-            if part.exists, object.snap != .head { restoreSharing(after: object) }
+            if part.exists, object.snap != .head, !part.keepsData { sharing.restore(from: object, in: range) }
             return
         }
         if part.isFirst { steps += copy.beginIncomingPush(of: object, need: part.version, taking: space) }
         copy.continueIncomingPush(of: object, taking: part.pieces.reduce(0) { $0 + $1.written })
         commit(Transaction(steps), .partStored(object, interval: interval, from: osd))
-    }
-
-    /// Deduplicates newer versions against a clone that has just arrived. They may have been recovered first, because
-    /// clients were waiting for them.
-    private func restoreSharing(after clone: ObjectID) {
-        guard missing[clone.head] == nil, host.size(of: clone.head) != nil else { return }
-        let newer = host.versions(of: clone.head, in: range).filter { $0.snap > clone.snap }
-        for version in newer.prefix(PGLimits.baseCandidates) where missing[version] == nil {
-            restoreSharing(of: version)
-        }
     }
 
     // MARK: Checks
@@ -161,6 +151,9 @@ extension PlacementGroup {
 }
 
 extension ObjectPart {
+    /// True if this part is a whole push that writes no data, and starts from the receiver's copy of the object.
+    fileprivate var keepsData: Bool { plan.map { $0.base?.snap == object.snap && $0.units.isEmpty } ?? false }
+
     /// The operations that store the pieces.
     var dataOperations: [Transaction.Operation] {
         pieces.map { piece in

@@ -212,21 +212,7 @@ extension PlacementGroup {
         }
     }
 
-    /// Lets a version share its unchanged blocks with the next older clone, if it was stored as a whole copy. Blocks
-    /// that were written again keep their own space, even if they have the same content.
-    func restoreSharing(of version: ObjectID) {
-        // A scrub also calls this for objects with damaged attributes.
-        func attribute(_ object: ObjectID) -> Bytes { host.attribute(Name.snapshotsAttribute, of: object) ?? .empty }
-        guard let set = try? SnapSet(decoding: attribute(version.head)), let size = host.size(of: version),
-            let older = set.clones.last(where: { $0 < version.snap }),
-            let overlap = version.snap == .head ? set.overlap : try? CloneRecord(decoding: attribute(version)).overlap
-        else { return }
-        let all = StorageLimits.objectSize
-        // The overlap has the client's offsets, which are not those of an overlay.
-        let ranges = isErasureCoded ? [0..<size] : overlap.ranges(upTo: size)
-        host.shareEqualData(
-            of: version, with: version.at(older), in: ranges.map { $0.upperBound == size ? $0.lowerBound..<all : $0 })
-    }
+    var sharing: SharingRestorer<Host> { SharingRestorer(host: host, isErasureCoded: isErasureCoded) }
 
     // MARK: The index
 
