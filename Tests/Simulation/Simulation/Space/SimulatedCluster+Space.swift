@@ -19,7 +19,7 @@ extension SimulatedCluster {
     /// The capacity of a disk. The smallest can hold all PGs once the filler is removed.
     static func smallCapacity(ofDisk number: UInt64, seed: UInt64) -> ByteCount {
         var random = SeededGenerator(seed: seed << 16 ^ number)
-        return ByteCount(UInt64.random(in: 28...44, using: &random) << 20)
+        return ByteCount(UInt64.random(in: 32...48, using: &random) << 20)
     }
 
     /// Injects faults while the cluster is filled and emptied, and returns the problems. There are none if no OSD
