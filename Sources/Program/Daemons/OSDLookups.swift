@@ -65,12 +65,16 @@ actor OSDLookups: CephLookups {
                 return .proceed
             case .versions(let locator):
                 return try await checkVersions(at: locator, cluster)
-            case .detach(let clone, let parent, let snap):
+            case .detach(let clone, let parent, let snap, let mayChangeParent):
                 guard try await cluster.map().pools[clone.pool] != nil else { return .proceed }
-                let isNeeded = try await Images(pool: try await Self.pool(of: clone, cluster)).clonesNeedParent(
-                    of: String(clone.name), header: parent.name, in: parent.pool, at: snap)
+                let entry = ChildEntry(
+                    of: String(clone.name), in: Images(pool: try await Self.pool(of: clone, cluster)),
+                    parentPool: parent.pool, header: parent.name, snap: snap)
                 // librbd treats ENOENT as success. The clone then stays registered, so librbd keeps its parent.
-                return isNeeded ? .failed(Errno.noEntry) : .proceed
+                if try await entry.isNeededByClones() { return .failed(Errno.noEntry) }
+                // A failure leaves a hidden snapshot, which goes when the parent is removed.
+                if mayChangeParent { try? await entry.removeIfParentIsByBlocks() }
+                return .proceed
             case .parentRelease(let header, let snap):
                 // A failure leaves a stale entry in the parent, which Nacre's commands remove.
                 try? await Images(pool: try await Self.pool(of: header, cluster)).detachForCephClient(

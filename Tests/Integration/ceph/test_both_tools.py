@@ -142,6 +142,25 @@ def test_a_hidden_snapshot_keeps_its_parent(tools, first, second):
         tools.run(first, "rm", name)
 
 
+@pytest.mark.parametrize("command", ["flatten", "rm"])
+def test_the_last_clone_releases_a_hidden_snapshot_of_a_clone_by_blocks(tools, command):
+    tools.make_gold()
+    tools.run("ours", "clone", "--by-blocks", "/gold@s", "/middle")
+    tools.run("ours", "snap", "create", "/middle@t")
+    tools.run("ours", "flatten", "/middle")
+    for name in ("/first", "/last"):
+        tools.run("ours", "clone", "--image-feature", "layering", "/middle@t", name)
+    for name in ("/gold@s", "/middle@t"):
+        tools.run("ours", "snap", "rm", name)
+    tools.run("theirs", command, "/first")
+    tools.refused("theirs", "rm", "/gold", status=errno.ENOTEMPTY)
+    tools.run("theirs", command, "/last")
+    tools.run("theirs", "rm", "/gold")
+    for name in ("middle", "first", "last") if command == "flatten" else ("middle",):
+        with tools.nbd(name) as disk:
+            assert disk.pread(SIZE, 0) == GOLD
+
+
 @pytest.mark.parametrize("tool", ["ours", "theirs"])
 @pytest.mark.parametrize("remove_before", [False, True])
 def test_rollback_to_a_flat_snapshot_with_a_hole_releases_the_parent(tools, tool, remove_before):

@@ -205,21 +205,6 @@ struct ImageClones: Sendable {
         }
     }
 
-    /// True if an image has detached from the parent with this header, but a cloned snapshot of the image still depends
-    /// on that parent.
-    func clonesNeedParent(
-        of id: String, header object: Bytes, in pool: PoolID, at snap: SnapID
-    ) async throws(RBDError) -> Bool {
-        func shows(_ parent: ImageParent?) -> Bool {
-            parent.map { $0.pool == pool && $0.snap == snap && ImageNaming.header($0.id).bytes == object.array } == true
-        }
-        guard let header = try await images.header(of: id, Name(id)), !shows(header.parent) else { return false }
-        for snapshot in header.snapshots where shows(snapshot.parent) {
-            if try await !clones(of: id, Name(id), at: snapshot.id).children.isEmpty { return true }
-        }
-        return false
-    }
-
     /// Detaches an image if only `snap`, a snapshot or the head, refers to the parent. Ceph clients do that themselves,
     /// unless the oldest snapshot has no parent: they look for it only there.
     func detachForCephClient(_ id: String, releasing snap: SnapID) async throws(RBDError) {

@@ -34,14 +34,6 @@ extension Images {
         try await ImageClones(self).spec(ofChild: child)
     }
 
-    /// True if an image has detached from the parent with this header, but a cloned snapshot of the image still depends
-    /// on that parent.
-    package func clonesNeedParent(
-        of id: String, header object: Bytes, in pool: PoolID, at snap: SnapID
-    ) async throws(RBDError) -> Bool {
-        try await ImageClones(self).clonesNeedParent(of: id, header: object, in: pool, at: snap)
-    }
-
     /// Detaches an image whose last reference to its parent is about to go, if a Ceph client would not do so.
     package func detachForCephClient(_ id: String, releasing snap: SnapID) async throws(RBDError) {
         try await ImageClones(self).detachForCephClient(id, releasing: snap)

@@ -17,7 +17,8 @@ package enum CephLookup: Sendable {
     case versions(ObjectLocator)
     /// A clone, identified by its ID, is about to detach from a snapshot of the image with this header. A Ceph client
     /// can detach too early: when it has only hidden, not removed, the clone's last snapshot that refers to the parent.
-    case detach(ObjectLocator, from: ObjectLocator, at: SnapID)
+    /// It also cannot remove a hidden snapshot of a clone by blocks, so the OSD does that if the key allows it.
+    case detach(ObjectLocator, from: ObjectLocator, at: SnapID, mayChangeParent: Bool)
     /// A snapshot or the head of the image with this header is about to drop its reference to the parent, if it has one.
     /// A Ceph client does not always detach the image when that is the last reference.
     case parentRelease(ObjectLocator, by: SnapID)

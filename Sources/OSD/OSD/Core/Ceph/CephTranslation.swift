@@ -59,7 +59,7 @@ struct CephTranslation {
         if asked.modified != 0, !ImageRequests.isHeaderObject(asked.name) { dialect.modified = asked.modified }
         request.dialect = dialect
         switch found {
-        case nil: lookup = Self.lookup(for: plan, on: locator, request.context)
+        case nil: lookup = neededLookup(for: plan, on: locator, allows: allows)
         case .context(let context)?: request.context = context
         case .failed(let errno)? where !plan.hasCopy:
             request.steps = [CephSteps.fail(errno, changes: request.isWrite)]
@@ -83,11 +83,9 @@ struct CephTranslation {
         for asked: CephObjectRequest, _ plan: CephPlan, allows: (OperationRequest) -> Bool
     ) throws(CephPlan.Refusal) {
         guard !asked.isStandalone else { return }
-        let (id, pg, object) = (request.id, request.group, request.object)
+        let removal = removal
         do throws(WireError) {
-            request.steps += try ImageRequests.extraSteps(to: plan.steps, on: asked.name) {
-                allows(OperationRequest(id: id, epoch: asked.epoch, group: pg, object: object, steps: [.remove]))
-            }
+            request.steps += try ImageRequests.extraSteps(to: plan.steps, on: asked.name) { allows(removal) }
         } catch { throw CephPlan.Refusal(errno: Errno.invalid) }
         if !asked.flags.isDisjoint(with: [.triesWhenFull, .forcesWhenFull]), request.isWrite {
             request.steps.append(.tryWhenFull)
@@ -108,9 +106,15 @@ struct CephTranslation {
         request.context = context
     }
 
-    private static func lookup(for plan: CephPlan, on locator: CephLookup.ObjectLocator, _ context: SnapContext)
-        -> CephLookup?
-    {
+    /// A request that only a key with full write access to the object may send.
+    private var removal: OperationRequest {
+        OperationRequest(
+            id: request.id, epoch: request.epoch, group: request.group, object: request.object, steps: [.remove])
+    }
+
+    private func neededLookup(
+        for plan: CephPlan, on locator: CephLookup.ObjectLocator, allows: (OperationRequest) -> Bool
+    ) -> CephLookup? {
         if let source = plan.source {
             let locator = CephLookup.ObjectLocator(pool: source.pool, namespace: source.namespace, name: source.name)
             return .source(locator, at: source.snap, version: source.version)
@@ -118,7 +122,7 @@ struct CephTranslation {
         if let clone = ImageRequests.detachedClone(plan.steps) {
             let child = CephLookup.ObjectLocator(
                 pool: clone.pool, namespace: Bytes(clone.namespace.text), name: Bytes(clone.id))
-            return .detach(child, from: locator, at: clone.snap)
+            return .detach(child, from: locator, at: clone.snap, mayChangeParent: allows(removal))
         }
         if ImageRequests.isHeaderObject(locator.name) {
             if plan.steps == [.remove] { return .removal(locator) }
@@ -127,7 +131,7 @@ struct CephTranslation {
         guard ImageRequests.isData(locator.name) else { return nil }
         if case .rollback(let snap)? = plan.steps.first { return .rollback(locator, to: snap) }
         if plan.steps.contains(.listSnaps) { return .versions(locator) }
-        return context.isNone && ImageRequests.isCopyUpOnly(plan.steps) ? .copyUp(locator) : nil
+        return request.context.isNone && ImageRequests.isCopyUpOnly(plan.steps) ? .copyUp(locator) : nil
     }
 
     /// Frees the data of a request that the client will send again.
