@@ -79,6 +79,11 @@ final class ImageWorkload {
         }
     }
 
+    /// Removes the older half of the snapshots.
+    func removeOlderSnapshots() {
+        for _ in 0..<images[Self.thick].snapshots.count / 2 { removeSnapshot(at: 0) }
+    }
+
     private var targets: [Target] {
         [Self.thick, Self.thin].flatMap { image in
             images[image].objects.indices.map { Target(image: image, object: $0) }
@@ -150,7 +155,10 @@ final class ImageWorkload {
         hotRanges = []
         for image in [Self.thick, Self.thin] { images[image].takeSnapshot(SnapID(id)) }
         guard images[Self.thick].snapshots.count > Self.mostSnapshots else { return }
-        let index = random(below: Self.mostSnapshots)
+        removeSnapshot(at: random(below: Self.mostSnapshots))
+    }
+
+    private func removeSnapshot(at index: Int) {
         let removed = [Self.thick, Self.thin].map { images[$0].removeSnapshot(at: index) }
         cluster.administrator.command(
             "osd pool selfmanaged-snap rm", ["pool": "rbd", "snapid": "\(removed[0].rawValue)"])

@@ -16,10 +16,13 @@ public enum RepairFault: String, CaseIterable, Sendable {
 
 /// A cluster of small, unequal OSDs that run full, and that no administrator helps.
 extension SimulatedCluster {
-    /// The capacity of a disk. The smallest can hold all PGs once the filler is removed.
+    /// The data that the smallest disk accepts by backfill, beside what its store needs for itself.
+    private static let spaceOfSmallestDisk = 20 << 20
+
+    /// The capacity of a disk. Larger disks would hide repairs that inflate their copies.
     static func smallCapacity(ofDisk number: UInt64, seed: UInt64) -> ByteCount {
         var random = SeededGenerator(seed: seed << 16 ^ number)
-        return ByteCount(UInt64.random(in: 32...48, using: &random) << 20)
+        return ByteCount(UInt64.random(in: 28...44, using: &random) << 20)
     }
 
     /// Injects faults while the cluster is filled and emptied, and returns the problems. There are none if no OSD
@@ -130,7 +133,14 @@ extension SimulatedCluster {
         guard run(seconds: 120, until: { !user.hasFiller && user.isIdle }) else {
             return failure("the filler cannot be removed")
         }
-        guard run(seconds: 120, until: { isAtRest }) else { return failure("the cluster does not become clean") }
+        var isHealed = run(seconds: 120) { isAtRest }
+        if try leastSpaceOfPool() > Self.spaceOfSmallestDisk {
+            count("snapshots removed because the data does not fit")
+            user.removeOlderSnapshots()
+            run(milliseconds: 3000)
+            isHealed = run(seconds: 120) { isAtRest }
+        }
+        guard isHealed else { return failure("the cluster does not become clean") }
         // Stores reuse freed space after a checkpoint.
         run(milliseconds: 3000)
         let refusals = user.refusals
@@ -155,8 +165,7 @@ extension SimulatedCluster {
         return try pool.groups.flatMap { pg in
             let range = ObjectRange(pool: pool.id, seed: pg.seed, bits: pool.bits(ofGroup: pg.seed))
             let placement = map.placement(of: pg)
-            let copies = try (placement.copies?.acting ?? placement.acting).map { try space(of: range, on: $0) }
-            let shards = try placement.shardHolders.map { try space(of: range.shards, on: $0) }
+            let (copies, shards) = try space(of: range, placed: placement)
             trace("space of \(pg): copies \(copies), shards \(shards)")
             for osd in placement.up where options.keepsTrace {
                 for range in [range, range.shards] { try traceSpace(of: range, on: osd) }
@@ -187,6 +196,25 @@ extension SimulatedCluster {
         let after = try total()
         return Self.isNear(after, to: before)
             ? [] : [RepairFault.unequalSpace.problem("\(before) bytes have become \(after)")]
+    }
+
+    /// The space of an OSD that has all PGs. The smallest copy of each counts, so an inflated one is no excuse.
+    private func leastSpaceOfPool() throws -> Int {
+        guard let map = administrator.map, let pool = map.pools[Self.pool] else { return 0 }
+        return try pool.groups.reduce(0) { sum, pg in
+            let range = ObjectRange(pool: pool.id, seed: pg.seed, bits: pool.bits(ofGroup: pg.seed))
+            let (copies, shards) = try space(of: range, placed: map.placement(of: pg))
+            return sum + (copies.min() ?? 0) + (shards.min() ?? 0)
+        }
+    }
+
+    private func space(
+        of range: ObjectRange, placed placement: OSDMap.Placement
+    ) throws -> (copies: [Int], shards: [Int]) {
+        try (
+            (placement.copies?.acting ?? placement.acting).map { try space(of: range, on: $0) },
+            placement.shardHolders.map { try space(of: range.shards, on: $0) }
+        )
     }
 
     /// A part of a unit counts as a whole one: an object that has shrunk keeps its unit, but its new copies get parts.
