@@ -177,8 +177,10 @@ public final class SimulatedCluster {
 
     func newDisk(_ osd: OSDID, _ store: UniqueID, machine: String) throws -> SimulatedDisk {
         // A store in format 5 does not restore sharing, so copies would differ in runs that compare their space.
+        // Runs at the former level must find that fault.
         let disk = try SimulatedDisk(
-            StoreIdentity(cluster: id, osd: osd, store: store), machine: machine, mayBeOld: !options.runsFull,
+            StoreIdentity(cluster: id, osd: osd, store: store), machine: machine,
+            mayBeOld: !options.runsFull || options.hasFormerLevel,
             capacity: options.runsFull ? Self.smallCapacity(ofDisk: store.low, seed: seed) : ByteCount(32 << 20))
         // The disk keeps its superblocks: without them there is no store, which would be detected too easily.
         if options.ignoresFlushes { disk.device.ignoresFlushesFrom = StoreLimits.journalStart }
