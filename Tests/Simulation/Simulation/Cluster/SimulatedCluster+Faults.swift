@@ -235,6 +235,8 @@ extension SimulatedCluster {
         let index = rottingDisk ?? anyOSD()
         guard let disk = disks[index] else { return }
         rottingDisk = index
+        // A write may reach only this disk. Without salvage, its object then has no good copy.
+        guard level.supports(.lostBlocks) || !isWorking else { return }
         for _ in 0..<20 where disk.device.rot(behind: disk.options.dataStart, using: &random) {
             count("bit rot", "osd.\(index)")
         }
