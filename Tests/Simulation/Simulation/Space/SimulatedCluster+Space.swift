@@ -16,10 +16,10 @@ public enum RepairFault: String, CaseIterable, Sendable {
 
 /// A cluster of small, unequal OSDs that run full, and that no administrator helps.
 extension SimulatedCluster {
-    /// The data that the smallest disk accepts by backfill, beside what its store needs for itself.
+    /// The data that must fit on the smallest disk. That disk accepts about 22 MiB by backfill.
     private static let spaceOfSmallestDisk = 20 << 20
 
-    /// The capacity of a disk. Larger disks would hide repairs that inflate their copies.
+    /// The capacity of a disk.
     static func smallCapacity(ofDisk number: UInt64, seed: UInt64) -> ByteCount {
         var random = SeededGenerator(seed: seed << 16 ^ number)
         return ByteCount(UInt64.random(in: 28...44, using: &random) << 20)
@@ -117,7 +117,7 @@ extension SimulatedCluster {
     /// True while members of some PG have no space for objects that they lack.
     var lacksSpaceForCopies: Bool { primaryPGs.contains { $0.state.contains([.degraded, .recoveryTooFull]) } }
 
-    /// Ends the faults. Reads and removals must work in the full cluster. Then the data fits, so the cluster must
+    /// Ends the faults. Reads and removals must work in the full cluster. Once the data fits, the cluster must
     /// become clean and take writes.
     private func healsWithoutCommand(_ user: ImageWorkload) throws -> [String] {
         try endFaults()
@@ -198,7 +198,7 @@ extension SimulatedCluster {
             ? [] : [RepairFault.unequalSpace.problem("\(before) bytes have become \(after)")]
     }
 
-    /// The space of an OSD that has all PGs. The smallest copy of each counts, so an inflated one is no excuse.
+    /// The space of an OSD that has all PGs. It counts the smallest copy of each, since others may be inflated.
     private func leastSpaceOfPool() throws -> Int {
         guard let map = administrator.map, let pool = map.pools[Self.pool] else { return 0 }
         return try pool.groups.reduce(0) { sum, pg in
