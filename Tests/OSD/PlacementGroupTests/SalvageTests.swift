@@ -222,6 +222,62 @@ extension Script {
         #expect((snaps + [.head]).map { script.blocks(4, at: $0) } == ["wbcd", "w!cd", "w!xd"], script.summary)
     }
 
+    // MARK: Reads that wait
+
+    /// The second block is bad on all OSDs but osd.2, which is down. Returns a read of that block.
+    private func stalledRead(in script: Script, afterWrite: Bool = false) -> UInt64 {
+        script.kill(2)
+        script.drain()
+        if afterWrite { script.store("x") }
+        script.damage(block: 1, on: 0, 1)
+        let read = script.send(script.request([.read(offset: 4096, length: 4096)]))
+        script.drain()
+        for _ in 0..<20 { script.tick() }
+        #expect(script.replies[read] == nil, script.summary)
+        return read
+    }
+
+    @Test(arguments: [false, true]) func readOfBadBlockWaitsForTheOSDThatHasIt(isOutdated: Bool) {
+        let script = replicated()
+        _ = stalledRead(in: script, afterWrite: isOutdated)
+        #expect(script.answer([.read(offset: 8192, length: 4096)])?.outputs.first?.letters == "c")
+        #expect(script.giveUp(.revert) == .awaits([OSDID(2)]))
+        script.start(2)
+        script.drain()
+        #expect(script.letters() == (isOutdated ? "xbcdefgh" : "abcdefgh") && script.isClean, script.summary)
+    }
+
+    @Test func waitingReadGetsTheBlockFromAnOSDThatReturnsAsAStray() {
+        let script = replicated()
+        script.kill(2)
+        script.damage(block: 1, on: 0, 1)
+        script.place([0, 1, 3])
+        script.drain()
+        let read = script.send(script.request([.read(offset: 4096, length: 4096)]))
+        script.drain()
+        script.tick()
+        #expect(script.replies[read] == nil, script.summary)
+        script.start(2)
+        script.drain()
+        for _ in 0..<2 { script.tick() }
+        #expect(script.replies[read]?.outputs.first?.letters == "b", script.summary)
+    }
+
+    @Test func waitingReadFailsOnceTheOSDIsDeclaredLost() {
+        let script = replicated(), read = stalledRead(in: script)
+        script.lose([2])
+        script.tick()
+        #expect(script.replies[read]?.outcome == .done(errno: Errno.inputOutput), script.summary)
+    }
+
+    @Test func waitingReadEndsWhenTheDiskReadsTheBlockAgain() {
+        let script = replicated(), read = stalledRead(in: script)
+        script.host(0).store.badRanges = [:]
+        script.tick(seconds: 600)
+        script.tick()
+        #expect(script.replies[read]?.outputs.first?.letters == "b", script.summary)
+    }
+
     // MARK: Shards
 
     /// A PG whose object has no shard left but its parity.

@@ -144,7 +144,7 @@ extension PlacementGroup {
                 scrubber.readSucceeded(of: request.object)
                 outputs.append(data)
                 self.executeRead(request, client, outputs: outputs, step: step + 1)
-            case .failed: readFailed(of: store.makeDraft(of: request).object, request, client)
+            case .failed: readFailed(read, of: store.makeDraft(of: request).object, request, client)
             }
         case .execution(var execution, let offset, let length):
             switch outcome {
@@ -152,15 +152,17 @@ extension PlacementGroup {
                 execution.fetched.append(FetchedRange(offset: offset, length: length, data: data))
                 execution.hasRead = true
                 execution.request.isWrite ? continueWrite(&execution) : continueRead(execution)
-            case .failed: readFailed(of: execution.draft.object, execution.request, execution.client)
+            case .failed: readFailed(read, of: execution.draft.object, execution.request, execution.client)
             }
         }
     }
 
     /// Handles a failed read of an object or one of its clones. The request is restarted after the members' copies were
-    /// compared, or it fails.
-    private func readFailed(of version: ObjectID, _ request: OperationRequest, _ client: SessionID) {
-        scrubber.beginReadErrorCheck(version) ? restartReadingRequest(request, client) : failRead(request, client)
+    /// compared. Then it waits for an OSD that is down, or it fails.
+    private func readFailed(_ read: PendingRead, of version: ObjectID, _ request: OperationRequest, _ client: SessionID)
+    {
+        if scrubber.beginReadErrorCheck(version) { return restartReadingRequest(request, client) }
+        if !salvager.stall(read, of: version) { failRead(request, client) }
     }
 
     /// Ends a request whose data cannot be read.

@@ -59,6 +59,7 @@ final class Salvager<Host: PGHost> {
     private var prepared: [ObjectID: (version: Version, operations: [Transaction.Operation])] = [:]
     /// The writes that have given up blocks, until the command has reported them.
     private var givenUp: [Version] = []
+    private var stalledReads = StalledReads()
 
     init(_ pg: PGServices<Host>) {
         self.pg = pg
@@ -80,6 +81,7 @@ final class Salvager<Host: PGHost> {
     func cancel() {
         (losses, copySearches, prepared) = ([:], [:], [:])
         (patched, confirmed, givenUp) = ([], [], [])
+        stalledReads = StalledReads()
         pg.erasure?.cancelSalvage()
     }
 
@@ -293,6 +295,7 @@ final class Salvager<Host: PGHost> {
             }
         }
         pg.erasure?.continueSalvage()
+        for read in stalledReads.takeRestartable(now: host.nowMilliseconds, outlook: outlook) { pg.restartRead(read) }
     }
 
     private func searchAgain(_ object: ObjectID) {
@@ -301,6 +304,31 @@ final class Salvager<Host: PGHost> {
         } else {
             pg.erasure?.queueBadBlockSearch(of: object)
         }
+    }
+
+    // MARK: Reads that wait
+
+    /// Keeps a failed read waiting if an OSD that is down may have the blocks. False if the read has to fail.
+    func stall(_ read: PendingRead, of version: ObjectID) -> Bool {
+        guard let (request, client) = read.purpose.request, outlook(for: version) == .holderIsDown else { return false }
+        // A waiting write would also stop the backfill of the other objects.
+        guard !request.isWrite else { return false }
+        host.waits(request, from: client, for: .recovery)
+        stalledReads.add(pg.newRead(read), of: version, now: host.nowMilliseconds)
+        return true
+    }
+
+    private func outlook(for version: ObjectID) -> StalledReads.Outlook {
+        guard let finding = pg.scrubber.damage.objects[version], !finding.isOfShards, !finding.isRepairable,
+            store.version(of: version) != .zero
+        else { return .nothingToAwait }
+        let holders = pg.absentHolders(since: oldestUsefulEpoch(of: version))
+        return holders.isEmpty ? .nothingToAwait : holders.allSatisfy(host.isUp) ? .holderIsSilent : .holderIsDown
+    }
+
+    /// The epoch from which copies may have the version's bad blocks. If it is partly readable, outdated copies count.
+    private func oldestUsefulEpoch(of version: ObjectID) -> Epoch {
+        losses[version]?.isTotal == false ? .none : store.version(of: version).epoch
     }
 
     // MARK: Giving up
@@ -318,8 +346,9 @@ final class Salvager<Host: PGHost> {
 
     /// OSDs that may have blocks of this version, and cannot be asked.
     func absentHolders(ofBlocksOf object: ObjectID) -> [OSDID] {
-        hasBadCopies(object)
-            ? pg.absentHolders(since: store.version(of: object).epoch) : pg.erasure?.downShardHolders ?? []
+        guard hasBadCopies(object) else { return pg.erasure?.downShardHolders ?? [] }
+        let current = pg.absentHolders(since: store.version(of: object).epoch)
+        return pg.absentHolders(since: oldestUsefulEpoch(of: object)).filter { current.contains($0) || !host.isUp($0) }
     }
 
     /// Searches these versions once more, and gives up the blocks that are still unreadable. The command is repeated
