@@ -235,8 +235,9 @@ private final class CuttingProxy: ChannelInboundHandler {
             let channel = try await ClientBootstrap(group: loop).connect(host: endpoint.host, port: Int(endpoint.port))
                 .get()
             try? await channel.writeAndFlush(ByteBuffer(bytes: garbage))
-            // Fewer than four bytes may still become a hello.
-            if length < 4 { try await channel.close() } else { try await channel.closeFuture.get() }
+            // Fewer than four bytes may still become a hello, unless the first one begins a TLS handshake.
+            if length < 4 { channel.close(promise: nil) }
+            try await channel.closeFuture.get()
         }
         try await client.run { $0.messenger.send(CountingOwner.command(1), to: session) }
         #expect(try await client.wait { $0.received == [1] })
