@@ -263,6 +263,23 @@ extension Script {
         #expect(script.replies[read]?.outputs.first?.letters == "b", script.summary)
     }
 
+    @Test func waitingReadFailsIfTheReturningOSDReportsNoCopy() {
+        let script = replicated()
+        script.kill(2)
+        script.damage(block: 1, on: 0, 1)
+        script.place([0, 1, 3])
+        script.drain()
+        let read = script.send(script.request([.read(offset: 4096, length: 4096)]))
+        script.drain()
+        script.tick()
+        script.cluster.newEpoch { $0.up.insert(OSDID(2)) }
+        script.drain()
+        script.tick(seconds: 8)
+        #expect(script.replies[read] == nil, script.summary)
+        for _ in 0..<4 { script.tick() }
+        #expect(script.replies[read]?.outcome == .done(errno: Errno.inputOutput), script.summary)
+    }
+
     @Test func waitingReadFailsOnceTheOSDIsDeclaredLost() {
         let script = replicated(), read = stalledRead(in: script)
         script.lose([2])
