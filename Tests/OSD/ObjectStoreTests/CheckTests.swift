@@ -25,7 +25,20 @@ import Wire
         ObjectID(pool: PoolID(1), hash: UInt32(name.utf8.reduce(7) { $0 &* 31 &+ UInt32($1) }), name: ObjectName(name))
     }
 
-    /// Checks a store with a random workload and an object of marked blocks, after `damage` has changed its directory.
+    /// What the tests need whatever the seed: a group, marked blocks, unshared units and shared units.
+    private var fixedObjects: Transaction {
+        let units = Bytes([UInt8](repeating: 0x75, count: 2 * StoreLimits.unitSize))
+        return Transaction([
+            .setPGKeys(PGID(pool: PoolID(1), seed: 0), entries: [KeyValue(Bytes("key"), Bytes("value"))]),
+            .write(object("marked"), offset: 8192, data: Bytes(marked + marked)),
+            .setOmap(object("marked"), entries: [KeyValue(Bytes("key"), Bytes("value"))]),
+            .write(object("unshared"), offset: 0, data: units),
+            .write(object("original"), offset: 0, data: units),
+            .clone(object("original"), to: object("clone")),
+        ])
+    }
+
+    /// Checks a store with a random workload and the fixed objects, after `damage` has changed its directory.
     private func findings(
         readingData: Bool = true, deferred: UInt64? = nil, after damage: (String) throws -> Void = { _ in }
     ) throws -> (contents: StoreContents, findings: [StoreFinding], objects: Int) {
@@ -41,12 +54,7 @@ import Wire
             let store = try directory.openStore(options: options)
             var workload = Workload(seed: baseSeed)
             for token in 1...300 as ClosedRange<UInt64> {
-                let transaction =
-                    token == 150
-                    ? Transaction([
-                        .write(object("marked"), offset: 8192, data: Bytes(marked + marked)),
-                        .setOmap(object("marked"), entries: [KeyValue(Bytes("key"), Bytes("value"))]),
-                    ]) : workload.transaction()
+                let transaction = token == 300 ? fixedObjects : workload.transaction()
                 model.apply(transaction)
                 store.submit(transaction, token: token)
                 store.endOfTurn()
@@ -118,6 +126,11 @@ import Wire
         try keys.write([writer.finish()], .durable)
     }
 
+    /// The entries whose unit number no other entry has.
+    private func unshared(_ entries: [(Bytes, Bytes)]) -> [(Bytes, Bytes)] {
+        entries.filter { entry in entries.count { $0.1[0..<4] == entry.1[0..<4] } == 1 }
+    }
+
     @Test func orphanedKeysAreFound() throws {
         let result = try findings { path in
             try change(path, "O") { entries, changes in
@@ -135,7 +148,7 @@ import Wire
     @Test func doublyAllocatedAndOutOfRangeUnitsAreFound() throws {
         let result = try findings { path in
             try change(path, "U") { entries, changes in
-                let own = entries.filter { entry in entries.count { $0.1[0..<4] == entry.1[0..<4] } == 1 }
+                let own = unshared(entries)
                 try #require(own.count > 2)
                 let unitNumber = own[0].1[0..<4]
                 changes.append((own[1].0, Bytes(unitNumber.array + own[1].1[4..<own[1].1.count].array)))
@@ -151,7 +164,7 @@ import Wire
     @Test func emptyUnitIsFound() throws {
         let result = try findings { path in
             try change(path, "U") { entries, changes in
-                let entry = try #require(entries.first)
+                let entry = try #require(unshared(entries).first)
                 changes.append((entry.0, Bytes(entry.1[0..<4].array + [0, 0])))
             }
         }
