@@ -194,6 +194,8 @@ extension SimulatedCluster {
         guard isClean else { return ["the cluster did not stay clean: \(states)"] }
         let names = disks.indices.filter { disks[$0] != nil }
         let summaries = osds.compactMap { $0?.core }.flatMap { $0.pgSummaries }
+        // The power failure may tear a superblock that is being written. The store then uses its other copy.
+        let writingSuperblock = names.filter { [.mark, .superblock].contains(osds[$0]?.store.checkpointStep) }
         for index in names { killOSD(index) }
         let maps = try monitorKeys.compactMap { try MapLog.open($0)?.newestMap() }
         guard let map = maps.max(by: { $0.epoch < $1.epoch }), let pool = map.pools[Self.pool] else {
@@ -205,6 +207,7 @@ extension SimulatedCluster {
             guard let disk = disks[index] else { continue }
             // Nothing is left over: every key belongs to something, and every unit to one object.
             var check = try StoreCheck(device: disk.device, keys: disk.keys) { finding in
+                if finding.kind == .superblock, writingSuperblock.contains(index) { return }
                 problems.append("\(disk.identity.osd): \(finding.kind) \(finding.object ?? ""): \(finding.detail)")
             }
             try check.run(readingData: true) { _ in }
