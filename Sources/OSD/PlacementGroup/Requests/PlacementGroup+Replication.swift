@@ -90,7 +90,7 @@ extension PlacementGroup {
             }
         } else {
             let entries = earlier + [entry]
-            let counted = Set(entries.map(\.object)).filter { totals.hasCounted($0) }
+            let counted = Set(entries.map(\.object)).sorted().filter { totals.hasCounted($0) }
             let bytes = counted.map { store.versionBytes(of: $0) }
             apply(transaction, entries, trimTo: trimTo, .write(version, interval: interval))
             for (object, before) in zip(counted, bytes) {
