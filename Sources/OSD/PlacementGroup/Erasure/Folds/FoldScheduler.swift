@@ -177,7 +177,7 @@ final class FoldScheduler<Host: PGHost> {
         guard version.snap != .head else { return RangeSet() }
         let clones = store.snapSet(of: version.head).clones
         let others = [clones.last { $0 < version.snap }, clones.first { $0 > version.snap }, .head]
-        return Set(others.compactMap { $0 }).reduce(into: RangeSet()) { shared, snap in
+        return Set(others.compactMap { $0 }).sorted().reduce(into: RangeSet()) { shared, snap in
             guard let delta = host.delta(of: version, fromClosestOf: [version.at(snap)]) else { return }
             shared.formUnion(RangeSet(0..<StorageLimits.objectSize).subtracting(RangeSet(delta.differences)))
         }
