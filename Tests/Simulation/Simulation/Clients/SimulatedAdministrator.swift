@@ -29,6 +29,8 @@ final class SimulatedAdministrator: MonitorClientEnvironment, NetworkProcess {
         monitor.command(words: words.split(separator: " ").map(String.init), arguments: arguments)
     }
 
+    func hasReply(_ number: UInt64) -> Bool { answers[number] != nil }
+
     /// The answer to a command; returned only once.
     func takeReply(_ number: UInt64) -> CommandReply? { answers.removeValue(forKey: number) }
 

@@ -152,14 +152,20 @@ extension SimulatedCluster {
             administrator.command("osd pool set", ["pool": "rbd", "var": "min_size", "val": "\(minSizes.usual)"])
             // Repeated, because an earlier command whose answer was lost with its monitor may have been executed again
             // since.
+            var commands: [UInt64] = []
             for index in disks.indices where disks[index] != nil {
-                administrator.command("osd in", ["ids": "\(index)"])
-                administrator.command("osd reweight", ["ids": "\(index)", "weight": "1"])
+                commands.append(administrator.command("osd in", ["ids": "\(index)"]))
+                commands.append(administrator.command("osd reweight", ["ids": "\(index)", "weight": "1"]))
                 if round == 0 {
                     administrator.command("osd crush reweight", ["name": "osd.\(index)", "weight": "1"])
                 }
             }
             run(milliseconds: 500)
+            // The administrator may still be looking for a monitor. Its commands would then move PGs later.
+            guard commands.allSatisfy(administrator.hasReply) else {
+                _ = run(seconds: 5) { commands.allSatisfy(administrator.hasReply) }
+                continue
+            }
             if run(seconds: 5, until: { isAtRest }) { return true }
         }
         return false
