@@ -54,6 +54,8 @@ struct LocalCopy {
             log.head >= info.lastUpdate, "PG \(pg): log ends at \(log.head), info says \(info.lastUpdate)")
         info.lastUpdate = log.head
         committedThrough = log.head
+        // Release 0.10 could store a count that was too low.
+        info.missingCount = UInt32(missing.count)
     }
 
     /// Checks the cheap invariants, which hold after every event.
@@ -166,13 +168,10 @@ struct LocalCopy {
         return .setPGKeys(pg, entries: [PGKeys.entry(missingItem), PGKeys.entry(info)])
     }
 
-    /// Marks the object missing, because its log entry came without data. The caller has to store the info, too, if the
-    /// count has changed.
+    /// Marks the object missing, because its log entry came without data.
     mutating func markMissing(resultOf entry: LogEntry) -> Transaction.Operation {
         let have = missing[entry.object]?.have ?? entry.prior
-        let missingItem = MissingObject(object: entry.object, need: entry.version, have: have)
-        addToMissingSet(missingItem)
-        return .setPGKeys(pg, entries: [PGKeys.entry(missingItem)])
+        return markMissing(MissingObject(object: entry.object, need: entry.version, have: have))
     }
 
     /// Removes the object from the missing set: the copy has the right version, or no longer needs the object.

@@ -48,6 +48,46 @@ import Wire
         #expect(text(script, object) == ["new"])
     }
 
+    /// The info that osd.3 has stored.
+    private func storedInfo(_ script: Script) throws -> PGInfo {
+        var reader = ByteReader(try #require(script.host(3).store.durable.pgs[script.pg]?[Bytes("i")]))
+        return try PGInfo(from: &reader)
+    }
+
+    /// A snapshot trim is such a write: it removes a clone, and changes the head.
+    @Test func writeThatReplacesOneMissingObjectWithAnotherStoresTheCount() throws {
+        let script = Self.lacking()
+        let (removed, member) = (Self.far(script), script.member(3))
+        let (count, last) = (member.missing.count, member.info.lastUpdate.counter)
+        let request = RequestID(client: 9, number: 1)
+        func entry(_ kind: LogEntry.Kind, _ object: ObjectID, _ number: UInt64) -> LogEntry {
+            let version = Version(epoch: member.intervals.current.first, counter: last + number)
+            return LogEntry(kind: kind, object: object, version: version, prior: .zero, request: request)
+        }
+        let entries = [entry(.delete, removed, 1), entry(.modify, removed.at(SnapID(1)), 2)]
+        let body = PGMessage.Body.replicateTogether(entries: entries, operations: Transaction([]), trimTo: .zero)
+        script.host(3).receive(
+            PGMessage(group: script.pg, interval: member.intervals.current.first, body: body), from: OSDID(0))
+        script.kill(3)
+        #expect(member.missing[removed] == nil && member.missing.count == count, script.summary)
+        #expect(try storedInfo(script).missingCount == UInt32(count))
+    }
+
+    /// Release 0.10 could store a count that was too low.
+    @Test func copyWithAWrongCountOfMissingObjectsStartsAndRecovers() throws {
+        let script = Self.lacking()
+        var info = try storedInfo(script)
+        info.missingCount -= 1
+        let entry = KeyValue(Bytes("i"), .encoding { info.encode(into: &$0) })
+        script.host(3).store.submit(Transaction([.setPGKeys(script.pg, entries: [entry])]), for: script.member(3).slot)
+        script.kill(3)
+        #expect(try storedInfo(script).missingCount == info.missingCount)
+        script.holdsReads = false
+        script.start(3)
+        script.drain()
+        #expect(script.isClean && text(script, Self.far(script)) == ["old"], script.summary)
+    }
+
     /// With `min_size` 1, the acknowledgement would depend on the primary's disk alone. So the write waits for
     /// recovery.
     @Test func writeToSingleCopyWaitsEvenWithMinSizeOne() {

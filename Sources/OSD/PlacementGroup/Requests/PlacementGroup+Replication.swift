@@ -247,7 +247,6 @@ extension PlacementGroup {
     /// Removals are always applied: the primary may already have counted the object as backfilled here, and does not
     /// name it again.
     private func markLogOnlyObjectsMissing(_ entries: some Collection<LogEntry>, _ transaction: inout Transaction) {
-        let before = copy.missing.count
         for entry in entries where entry.kind != .error {
             let object = entry.object
             if entry.kind == .delete {
@@ -258,7 +257,6 @@ extension PlacementGroup {
                 transaction.operations.append(copy.markMissing(resultOf: entry))
             }
         }
-        if copy.missing.count != before { transaction.operations.append(copy.infoUpdate) }
     }
 
     /// Trims the log. Returns the store operations that persist the trim.
