@@ -14,7 +14,7 @@ from .host import LONG_TIMEOUT, RELEASES, SampleHost, run_results_script, run_sc
 from .sample_checks import checks_for
 
 # One release of each format; a6db9c3 has the store of 9d8184c. The others are long tests.
-ALWAYS_CHECKED = ["41c5f7b", "94c52b2", "c514d25", "a6db9c3", "9d8184c", "3c4a82f"]
+ALWAYS_CHECKED = ["41c5f7b", "94c52b2", "c514d25", "a6db9c3", "9d8184c", "938685a"]
 
 
 def all_releases() -> set[str]:
