@@ -247,8 +247,8 @@ extension Script {
         #expect(script.letters() == (isOutdated ? "xbcdefgh" : "abcdefgh") && script.isClean, script.summary)
     }
 
-    @Test func waitingReadGetsTheBlockFromAnOSDThatReturnsAsAStray() {
-        let script = replicated()
+    /// Reads a block that only osd.2 has intact. That OSD is down, and no longer a member.
+    private func readAfterReplacingTheGoodCopy(in script: Script) -> UInt64 {
         script.kill(2)
         script.damage(block: 1, on: 0, 1)
         script.place([0, 1, 3])
@@ -256,6 +256,11 @@ extension Script {
         let read = script.send(script.request([.read(offset: 4096, length: 4096)]))
         script.drain()
         script.tick()
+        return read
+    }
+
+    @Test func waitingReadGetsTheBlockFromAnOSDThatReturnsAsAStray() {
+        let script = replicated(), read = readAfterReplacingTheGoodCopy(in: script)
         #expect(script.replies[read] == nil, script.summary)
         script.start(2)
         script.drain()
@@ -264,14 +269,7 @@ extension Script {
     }
 
     @Test func waitingReadFailsIfTheReturningOSDReportsNoCopy() {
-        let script = replicated()
-        script.kill(2)
-        script.damage(block: 1, on: 0, 1)
-        script.place([0, 1, 3])
-        script.drain()
-        let read = script.send(script.request([.read(offset: 4096, length: 4096)]))
-        script.drain()
-        script.tick()
+        let script = replicated(), read = readAfterReplacingTheGoodCopy(in: script)
         script.cluster.newEpoch { $0.up.insert(OSDID(2)) }
         script.drain()
         script.tick(seconds: 8)
