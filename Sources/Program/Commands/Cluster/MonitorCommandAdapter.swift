@@ -9,9 +9,7 @@ struct MonitorCommandAdapter<Command: ClusterCommand>: AsyncParsableCommand {
         let entry = Command.entry
         return CommandConfiguration(
             commandName: entry.name, abstract: entry.help, discussion: entry.discussion, shouldDisplay: entry.isShown,
-            subcommands: ClusterCommands.commandGroups.contains(entry.words)
-                ? ClusterCommands.subcommands(entry.words) : [],
-            aliases: entry.aliases)
+            subcommands: ClusterCommands.subcommands(entry.words), aliases: entry.aliases)
     }
 
     @OptionGroup var command: Command
@@ -45,14 +43,14 @@ struct MonitorCommandAdapter<Command: ClusterCommand>: AsyncParsableCommand {
 }
 
 extension ClusterCommands {
-    /// The word sequences that have subcommands.
-    fileprivate static let commandGroups = Set(all.map { $0.entry.group })
+    /// The commands by the words before their last one. Each start of the program asks for dozens of groups.
+    private static let byGroup = Dictionary(grouping: all) { $0.entry.group }
 
     /// The direct subcommands of `group`.
     package static func subcommands(_ group: String) -> [any ParsableCommand.Type] {
         func adapter<Command: ClusterCommand>(_ command: Command.Type) -> any ParsableCommand.Type {
             MonitorCommandAdapter<Command>.self
         }
-        return all.filter { $0.entry.group == group }.map { adapter($0) }
+        return byGroup[group, default: []].map { adapter($0) }
     }
 }
