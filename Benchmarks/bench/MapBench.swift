@@ -1,7 +1,6 @@
 import AllocationCounter
 import CRUSH
 import ClusterMap
-import Simulation
 import Wire
 
 /// The costs of a map of 10,000 OSDs in four levels: 16 rows of 25 racks of 5 hosts of 5 OSDs, with 65,536 PGs of three

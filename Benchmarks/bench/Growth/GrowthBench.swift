@@ -1,5 +1,4 @@
 @preconcurrency import Glibc
-import Simulation
 import Wire
 
 /// `bench growth WHAT SIZE`: the processor time that one OSD needs for one event, in microseconds, in a cluster of

@@ -3,14 +3,15 @@ import OSD
 import ObjectStore
 import PlacementGroup
 import Protocol
+import Simulation
 import Wire
 
 /// One real OSD in a cluster of thousands: osd.0, with the production core and store. The others exist only in the map.
 /// If osd.0 sends them messages, they are simulated: they answer heartbeats, have no copies, and acknowledge
 /// everything.
-public final class LargeClusterOSD: OSDEnvironment {
-    public let store: ObjectStore<SimulatedDevice, SimulatedKeys>
-    public private(set) var nowMilliseconds: UInt64 = 10_000
+final class LargeClusterOSD: OSDEnvironment {
+    let store: ObjectStore<SimulatedDevice, SimulatedKeys>
+    private(set) var nowMilliseconds: UInt64 = 10_000
     private let device = SimulatedDevice(capacity: 64 << 20)
     private let keys = SimulatedKeys()
     private var random = SeededGenerator(seed: 1)
@@ -20,7 +21,7 @@ public final class LargeClusterOSD: OSDEnvironment {
     private var outbox: [(message: Message, osd: OSDID)] = []
 
     /// Creates a cluster in which osd.0 is not up yet.
-    public init(osds: Int, groups pgs: UInt32) throws {
+    init(osds: Int, groups pgs: UInt32) throws {
         let (me, cluster) = (OSDID(0), OSDMap.largeCluster(osds: osds, groups: pgs))
         guard let uuid = cluster.osds[me]?.uuid else { preconditionFailure("a cluster without OSDs") }
         map = cluster
@@ -39,7 +40,7 @@ public final class LargeClusterOSD: OSDEnvironment {
 
     /// Starts the OSD: it goes through the first map and `past` epochs, in each of which an OSD went down or came up,
     /// and then comes up itself. When this returns, the PGs that it leads serve.
-    public func start(past: Int = 100) {
+    func start(past: Int = 100) {
         core.mapReceived(map)
         for number in 0..<past { advance(toggleOSD(number)) }
         advance { map, increment in
@@ -61,7 +62,7 @@ public final class LargeClusterOSD: OSDEnvironment {
 
     /// The next epoch, encoded as the monitor sends it. Create it before `take`, so that only the work of the OSD is
     /// measured.
-    public func epoch(_ change: (OSDMap, inout OSDMap.Increment) -> Void) -> Bytes {
+    func epoch(_ change: (OSDMap, inout OSDMap.Increment) -> Void) -> Bytes {
         var increment = OSDMap.Increment(epoch: map.epoch.next)
         change(map, &increment)
         increment.resultChecksum = Checksum.crc32c(map.changed(by: increment).encoded)
@@ -69,7 +70,7 @@ public final class LargeClusterOSD: OSDEnvironment {
     }
 
     /// An epoch that creates a snapshot.
-    public func snapshotEpoch() -> Bytes {
+    func snapshotEpoch() -> Bytes {
         epoch { map, increment in
             guard var pool = map.pools[PoolID(1)] else { return }
             var snapshots = pool.snapshots ?? PoolSnapshots()
@@ -80,7 +81,7 @@ public final class LargeClusterOSD: OSDEnvironment {
     }
 
     /// An epoch in which an OSD goes down, or, with the next number, comes up again.
-    public func movingEpoch(_ number: Int) -> Bytes { epoch(toggleOSD(number)) }
+    func movingEpoch(_ number: Int) -> Bytes { epoch(toggleOSD(number)) }
 
     private func toggleOSD(_ number: Int) -> (OSDMap, inout OSDMap.Increment) -> Void {
         { map, increment in
@@ -99,7 +100,7 @@ public final class LargeClusterOSD: OSDEnvironment {
     private func advance(_ change: (OSDMap, inout OSDMap.Increment) -> Void) { take(epoch(change)) }
 
     /// Gives the OSD the next epoch, which it decodes, verifies and follows.
-    public func take(_ epoch: Bytes) {
+    func take(_ epoch: Bytes) {
         do {
             let increment = try OSDMap.Increment(decoding: epoch)
             map = try map.applying(increment)
@@ -110,7 +111,7 @@ public final class LargeClusterOSD: OSDEnvironment {
     }
 
     /// Another OSD that it shares PGs with sends it a heartbeat, and answers one.
-    public func exchangeHeartbeats() {
+    func exchangeHeartbeats() {
         guard let osd = peers.first else { preconditionFailure("it shares no group with anyone") }
         let stamp = nowMilliseconds
         for isReply in [false, true] {
@@ -120,7 +121,7 @@ public final class LargeClusterOSD: OSDEnvironment {
     }
 
     /// A tick, and a turn of the event loop.
-    public func tick() {
+    func tick() {
         nowMilliseconds += 200
         core.tick()
         core.endOfTurn()
@@ -128,7 +129,7 @@ public final class LargeClusterOSD: OSDEnvironment {
     }
 
     /// Answers all messages that it sends, and completes all operations of its disk.
-    public func settle() {
+    func settle() {
         while true {
             core.endOfTurn()
             core.turnSent()
@@ -169,41 +170,41 @@ public final class LargeClusterOSD: OSDEnvironment {
     // MARK: Observations
 
     /// The OSDs that it shares PGs with.
-    public private(set) var peers: [OSDID] = []
+    private(set) var peers: [OSDID] = []
     /// How many PGs it leads, and how many of them serve.
-    public var primaryPGs: (all: Int, serving: Int) {
+    var primaryPGs: (all: Int, serving: Int) {
         let pgs = core.statistics.groups
         return (pgs.count, pgs.count { $0.state.contains(.active) })
     }
 
     // MARK: OSDEnvironment
 
-    public var times: FailureTimeouts { FailureTimeouts() }
-    public var tuning: PGTuning { PGTuning() }
-    public var wallNanoseconds: UInt64 { 1_000_000_000_000_000_000 + nowMilliseconds * 1_000_000 }
+    var times: FailureTimeouts { FailureTimeouts() }
+    var tuning: PGTuning { PGTuning() }
+    var wallNanoseconds: UInt64 { 1_000_000_000_000_000_000 + nowMilliseconds * 1_000_000 }
 
     private static func session(to osd: OSDID) -> SessionID { SessionID(UInt64(osd.rawValue)) }
 
-    public func send(_ message: Message, to session: SessionID) {
+    func send(_ message: Message, to session: SessionID) {
         outbox.append((message, OSDID(Int32(session.rawValue))))
     }
 
-    public func send(_ message: Message, to sessions: [SessionID]) {
+    func send(_ message: Message, to sessions: [SessionID]) {
         for session in sessions { send(message, to: session) }
     }
 
-    public func connect(to endpoint: Endpoint, osd: OSDID, incarnation: UInt64) -> SessionID {
+    func connect(to endpoint: Endpoint, osd: OSDID, incarnation: UInt64) -> SessionID {
         peers.append(osd)
         return Self.session(to: osd)
     }
 
-    public func close(_ session: SessionID) { peers.removeAll { Self.session(to: $0) == session } }
-    public func setReading(_ isReading: Bool, from session: SessionID) {}
-    public func requestTurn() {}
-    public func sendToMonitor(_ message: MonitorMessage) {}
-    public func stop(because reason: String) { preconditionFailure("osd.0 stopped: \(reason)") }
-    public func logNotice(_ text: String) {}
-    public func warn(_ text: String) {}
-    public func endPause(_ number: UInt32, for pg: PGSlot, afterMilliseconds: UInt64) {}
-    public func occurred(_ branch: RareBranch) {}
+    func close(_ session: SessionID) { peers.removeAll { Self.session(to: $0) == session } }
+    func setReading(_ isReading: Bool, from session: SessionID) {}
+    func requestTurn() {}
+    func sendToMonitor(_ message: MonitorMessage) {}
+    func stop(because reason: String) { preconditionFailure("osd.0 stopped: \(reason)") }
+    func logNotice(_ text: String) {}
+    func warn(_ text: String) {}
+    func endPause(_ number: UInt32, for pg: PGSlot, afterMilliseconds: UInt64) {}
+    func occurred(_ branch: RareBranch) {}
 }

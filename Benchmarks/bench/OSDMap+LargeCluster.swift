@@ -5,7 +5,7 @@ import Wire
 extension OSDMap {
     /// The first map of a large cluster: hosts of 5 OSDs, racks of 5 hosts, rows of 25 racks, all OSDs up, and one pool
     /// with three copies on different hosts.
-    public static func largeCluster(osds: Int, groups pgs: UInt32) -> OSDMap {
+    static func largeCluster(osds: Int, groups pgs: UInt32) -> OSDMap {
         var devices: [Device] = []
         var buckets: [Bucket] = []
         func bucket(_ name: String, _ type: UInt16, _ items: [Bucket.Item]) -> Bucket.Item {
