@@ -1,4 +1,4 @@
-"""Other projects' suites through the kernel's client. `tools/file-suites` names the programs."""
+"""Other projects' suites through the kernel's client. `Tests/Conformance/file-suites` names the programs."""
 
 import os
 import shutil
@@ -12,7 +12,7 @@ pytestmark = pytest.mark.timeout(7200)
 
 
 def needs(variable):
-    return pytest.mark.skipif(not os.environ.get(variable), reason="tools/file-suites runs it")
+    return pytest.mark.skipif(not os.environ.get(variable), reason="Tests/Conformance/file-suites runs it")
 
 
 @pytest.fixture
@@ -51,7 +51,7 @@ def test_pjdfstest_passes(host_files, system):
     shutil.copytree(source / "tests", system.files / "usr/bin/tests")
     script = Path(__file__).with_name("kernel_pjdfstest.sh").read_text()
     # Each case starts several programs. At random addresses, the emulator would translate them each time.
-    guest = host_files.boot(system, script, "all", parameters="norandmaps mitigations=off")
+    guest = host_files.boot(system, script, "all", parameters="norandmaps")
     for file in sorted(source.glob("tests/*/*.t")):
         guest.wait_for(f"[0-9]+ cases of {file.parent.name}/{file.name} passed")
     guest.finish()

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from .commands import Command
 from .downloads import prepare
+from .guest import KERNEL_PARAMETERS
 from .loop_devices import unmount_at_exit
 from .osd_disks import new_disk
 from .processes import wait_until
@@ -274,8 +275,7 @@ class Machine(System):
         for index, drive in enumerate(self.drives):
             options += f" -drive file={drive},format=raw,if=none,id=d{index} -device nvme,drive=d{index}"
             options += f",serial={drive.name}"
-        parameters = "root=/dev/vda rw console=ttyS0 panic=-1 quiet no_timer_check mitigations=off cryptomgr.notests"
-        parameters += f" init={self.init}"
+        parameters = f"{KERNEL_PARAMETERS} root=/dev/vda rw no_timer_check init={self.init}"
         self.process = self.switch.spawn(self.name, "qemu-system-x86_64", *options.split(), "-append", parameters)
 
     def wait_for_boot(self):

@@ -14,6 +14,8 @@ from .processes import CommandError, wait_until
 # Seconds after which a guest counts as hanging.
 GUEST_TIMEOUT = 1200
 BOOT_TIMEOUT = 90
+# Under emulation, the kernel's tests of its ciphers and its defences against speculation take half of a boot.
+KERNEL_PARAMETERS = "console=ttyS0 panic=-1 quiet mitigations=off cryptomgr.notests"
 
 
 class GuestSystem:
@@ -47,12 +49,10 @@ class GuestSystem:
     def boot_options(self, name, script, parameters=""):
         """The options with which QEMU boots the system. The guest runs the script, and then powers off."""
         (self.files / "work.sh").write_text(script)
-        # The kernel looks for the second archive at a multiple of four bytes.
-        base = (self.cache / "initramfs.gz").read_bytes()
-        files = Command(self.workspace, "sh", "-c")("cd guest && find . | cpio -o -H newc --quiet", text=False)
         initramfs = self.workspace / f"{name}.initramfs"
-        initramfs.write_bytes(base + bytes(-len(base) % 4) + files)
-        kernel = ("-kernel", self.cache / "vmlinuz", "-append", f"console=ttyS0 panic=-1 quiet {parameters}")
+        pack = '{ cat "$0" && cd guest && find . | cpio -o -H newc --quiet; } >"$1"'
+        Command(self.workspace, "sh", "-c", pack)(self.cache / "initramfs", initramfs)
+        kernel = ("-kernel", self.cache / "vmlinuz", "-append", f"{KERNEL_PARAMETERS} {parameters}")
         return "-cpu", "max", "-no-reboot", *kernel, "-initrd", initramfs
 
     def boot(self, run, name, script, *options, parameters="", network=""):

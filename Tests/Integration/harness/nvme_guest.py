@@ -107,8 +107,7 @@ class NVMeGuest:
         self.kernel, self._shell, self.target = kernel, workspace.address(), workspace.address()
         forwards = f",hostfwd=tcp:{self._shell}-:7000,hostfwd=tcp:{self.target}-:4420"
         script = SCRIPT.format(host=HOST, timeout=GUEST_TIMEOUT)
-        parameters = "mitigations=off cryptomgr.notests"
-        guest = system.boot(Command(workspace), "guest", script, *disk, parameters=parameters, network=forwards)
+        guest = system.boot(Command(workspace), "guest", script, *disk, network=forwards)
         guest.wait_for("listens")
 
     def sh(self, script):

@@ -38,7 +38,7 @@ prepare_guest() {
 
 make_guest() {
   local package deb root module file
-  if [[ -s $guest_cache/vmlinuz && -s $guest_cache/initramfs.gz && -s $guest_cache/manifest ]] &&
+  if [[ -s $guest_cache/vmlinuz && -s $guest_cache/initramfs && -s $guest_cache/manifest ]] &&
     write_guest_init | cmp -s - "$guest_cache/init"; then return; fi
   [[ -z $1 ]] || know_suite "$1"
   root=$work/guest-root
@@ -75,8 +75,8 @@ make_guest() {
   (($(wc -l <"$root/manifest") >= 200)) || fail "too few files for a tree: $(wc -l <"$root/manifest")"
   write_guest_init >"$root/init"
   chmod +x "$root/init"
-  (cd "$root" && find . -print0 | LC_ALL=C sort -z | cpio -0o -H newc --quiet | gzip -1) >"$guest_cache/initramfs.tmp"
-  mv "$guest_cache/initramfs.tmp" "$guest_cache/initramfs.gz"
+  (cd "$root" && find . -print0 | LC_ALL=C sort -z | cpio -0o -H newc --quiet) >"$guest_cache/initramfs.tmp"
+  mv "$guest_cache/initramfs.tmp" "$guest_cache/initramfs"
   cp "$work/kernel/tree/boot/"vmlinuz-* "$guest_cache/vmlinuz"
   cp "$root/manifest" "$guest_cache/manifest"
   cp "$root/init" "$guest_cache/init"
@@ -149,7 +149,7 @@ start_guest() {
     # One thread emulates both processors. With a thread for each, QEMU before 8.1 can run a stale translation of code that the
     # kernel has just patched, and the kernel panics ("Oops: int3").
     spawn "$1" "${guest_runner[@]}" qemu-system-x86_64 -accel tcg,thread=single -smp 2 -cpu max -m 1024 -kernel "$guest_cache/vmlinuz" \
-      -initrd "$work/guest.$1.gz" -append "console=ttyS0 panic=-1 quiet no_timer_check $guest_kernel" -nographic -no-reboot \
+      -initrd "$work/guest.$1.cpio" -append "console=ttyS0 panic=-1 quiet no_timer_check mitigations=off cryptomgr.notests $guest_kernel" -nographic -no-reboot \
       -nic user,model=virtio-net-pci "${guest_options[@]}"
     # Now and then the emulator starts a processor without its timer. Then whatever sleeps there does not wake up.
     (wait_until 30 "the guest's processors" guest_reached "$1" 'its processors wake up') 2>/dev/null || true
@@ -160,15 +160,14 @@ start_guest() {
   fail "the emulator did not start $1"
 }
 
-# pack_guest NAME SCRIPT: what the guest boots from, in $work/guest.NAME.gz. What lies in $work/guest.NAME is in the guest.
+# pack_guest NAME SCRIPT: what the guest boots from, in $work/guest.NAME.cpio. What lies in $work/guest.NAME is in the guest.
 pack_guest() {
   local overlay=$work/guest.$1
   mkdir -p "$overlay"
   printf '%s\n' "$2" >"$overlay/work.sh"
-  # What comes behind is not compressed, as the emulated machine is slow; then the kernel looks for it at a multiple of four.
-  cp "$guest_cache/initramfs.gz" "$overlay.gz"
-  truncate -s %4 "$overlay.gz"
-  (cd "$overlay" && find . | cpio -o -H newc --quiet) >>"$overlay.gz"
+  # Neither archive is compressed, because the emulated machine is slow.
+  cp "$guest_cache/initramfs" "$overlay.cpio"
+  (cd "$overlay" && find . | cpio -o -H newc --quiet) >>"$overlay.cpio"
 }
 
 await_guest() {
