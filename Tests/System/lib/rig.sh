@@ -47,7 +47,7 @@ power_down() {
   umount "$work/$name"
   losetup -d "${rig_loop[$name]}"
   # Another program may still look at the device.
-  wait_until 20 "${rig_loop[$name]} to be released" loop_released "${rig_loop[$name]}"
+  wait_until 20 "${rig_loop[$name]} to be released" loop_released "${rig_loop[$name]}" "$work/$name.fuse"
   umount "$work/$name.fuse"
   wait_until 20 "nbdfuse to end" stopped "$name.nbdfuse"
   halt "$name.nbdkit"
