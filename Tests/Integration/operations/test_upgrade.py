@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from harness.archives import extract_cluster
 from harness.commands import Command
 from harness.disks import NBDClient
 from harness.processes import wait_until
@@ -155,7 +156,7 @@ def test_hosts_of_an_earlier_release_reach_the_newest_level(hosts):
 @pytest.mark.parametrize("release", ["a725a3d", pytest.param("c514d25", marks=pytest.mark.soak("hosts"))])
 def test_stored_cluster_of_an_earlier_release_is_upgraded_while_a_client_writes(workspace, release):
     """a725a3d has level 9. c514d25 has level 2, so its stores are converted, too."""
-    Command(workspace, "tar")("-xf", TOP / f"tools/releases/{release}.tar.zst", "--transform", r"s|^cluster\b|data|")
+    extract_cluster(workspace, TOP / f"tools/releases/{release}.tar.zst", "-s", "/^cluster/data/")
     host = SingleHost(workspace, "--capacity", "1G", "--nbd-socket", workspace / "nbd.sock")
     host.up()
     nacre = host.nacre

@@ -9,6 +9,7 @@ from urllib.request import Request
 
 import pytest
 from botocore.exceptions import ClientError
+from harness.archives import extract_cluster
 from harness.cluster import OSDS, Cluster
 from harness.commands import Command
 from harness.disks import MIB, assert_same, random_bytes
@@ -86,9 +87,7 @@ def test_new_features_wait_for_level_9(workspace, rises):
 
 @pytest.mark.soak("clients")
 def test_bucket_of_an_earlier_release_gets_versions(workspace):
-    # The sample unpacks to some gigabytes.
-    unpack = ("tar", "-xf", RELEASES / "c514d25.tar.zst", "--transform", "s/^cluster/data/")
-    assert workspace.spawn("tar", *unpack).wait(400) == 0
+    extract_cluster(workspace, RELEASES / "c514d25.tar.zst", "-s", "/^cluster/data/")
     key, address = json.loads((workspace / "objects.json").read_text()), workspace.address()
     host = SingleHost(workspace, "--s3-listen", address)
     host.up()

@@ -2,7 +2,8 @@
 # Starts Python programs that use Tests/Integration/harness. Needs common.sh and packages.sh.
 
 # shellcheck disable=SC2034  # used by the scripts that source this
-release_packages=(libnghttp2-14 openssl python3-boto3 python3-cephfs python3-grpcio python3-protobuf qemu-utils zstd)
+release_packages=(libarchive-tools libnghttp2-14 openssl python3-boto3 python3-cephfs python3-grpcio python3-protobuf
+  qemu-utils zstd)
 
 # exec_with_harness ARGUMENT...: replaces this process by Debian's Python, which has the bindings of libnbd.
 exec_with_harness() {

@@ -7,6 +7,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+from harness.archives import extract_cluster
 from harness.processes import FAILURES, exit_on_signals
 from harness.workspace import NACRE, Workspace, standalone_workspace
 
@@ -84,8 +85,7 @@ def check_sample(archive: Path) -> list[str]:
     problems: list[str] = []
     with standalone_workspace(command_timeout=LONG_TIMEOUT) as workspace:
         with collecting(problems, "opening the sample"):
-            tar = workspace.attempt("tar", "-xf", archive, timeout=LONG_TIMEOUT)
-            assert tar.returncode == 0, tar.stderr
+            extract_cluster(workspace, archive)
             host = SampleHost(workspace)
             for check in checks_for(host):
                 with collecting(problems, check.__name__):
