@@ -35,9 +35,9 @@ def pytest_addoption(parser):
     group.addoption("--leave-out", default="", help="steps and traits that random tests avoid, with commas")
     group.addoption("--soak", action="store_true", help="also run the tests that are marked `soak`")
     group.addoption("--group", help="run only the tests that are marked `soak` with this name")
-    group.addoption("--real-ceph", help="the configuration file of a real Ceph; tools/against-ceph gives it")
-    group.addoption("--openstack", help="the directory with OpenStack's packages; tools/openstack gives it")
-    group.addoption("--kubernetes", help="the directory with Kubernetes' programs; tools/kubernetes gives it")
+    group.addoption("--real-ceph", help="the configuration file of a real Ceph; the suite against-ceph gives it")
+    group.addoption("--openstack", help="the directory with OpenStack's packages; the suite openstack gives it")
+    group.addoption("--kubernetes", help="the directory with Kubernetes' programs; the suite kubernetes gives it")
 
 
 def soak_group(item):
@@ -75,6 +75,17 @@ def pytest_configure():
         signal.signal(signal.SIGTERM, signal.default_int_handler)
 
 
+def takes_no_shortcuts(item):
+    """Tests of durations and the soak tier get neither templates nor shorter timers."""
+    is_soak = item.config.getoption("soak") or item.config.getoption("group") or "JOURNAL_SIZE" in os.environ
+    return bool(is_soak or item.get_closest_marker("timed"))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    os.environ["NACRE_SHORT_PAUSES"] = "0" if takes_no_shortcuts(item) else "1"
+
+
 def pytest_report_header(config):
     return f"program: {NACRE}, seed: {config.getoption('seed')}"
 
@@ -109,9 +120,14 @@ def workspace():
 
 def new_cluster(workspace, config, monitors=None, encrypted=None, **options):
     encrypted = config.getoption("encrypted") if encrypted is None else encrypted
-    cluster = Cluster(workspace, monitors or config.getoption("monitors"), encrypted, **options)
-    cluster.start()
-    return cluster
+    return Cluster(workspace, monitors or config.getoption("monitors"), encrypted, **options)
+
+
+@pytest.fixture(scope="session")
+def template():
+    """The stores of a cluster with one monitor, three OSDs and no keys."""
+    with Workspace() as workspace:
+        yield Cluster(workspace, monitors=1, is_encrypted=False).make_template()
 
 
 @pytest.fixture(scope="session")
@@ -119,6 +135,7 @@ def cluster(pytestconfig):
     """A cluster that tests share. They work in their own `pool`, and change neither daemons nor settings."""
     with Workspace() as workspace:
         cluster = new_cluster(workspace, pytestconfig)
+        cluster.start()
         admit(cluster, workspace)
         yield cluster
         cluster.stop()
@@ -156,8 +173,15 @@ def own_cluster(workspace, request):
     clusters = []
 
     def start(monitors=None, **options):
-        clusters.append(new_cluster(workspace, request.config, monitors, **options))
-        return clusters[-1]
+        cluster = new_cluster(workspace, request.config, monitors, **options)
+        is_default = (len(cluster.monitors), cluster.is_encrypted, len(cluster.osds)) == (1, False, 3)
+        # A second cluster needs another id.
+        if is_default and not (cluster.osd_options or clusters or takes_no_shortcuts(request.node)):
+            cluster.start_from_template(request.getfixturevalue("template"))
+        else:
+            cluster.start()
+        clusters.append(cluster)
+        return cluster
 
     yield start
     if FAILED not in request.node.stash:

@@ -234,6 +234,7 @@ def test_interrupted_backup_does_not_block_its_target(images, workspace, has_bas
     target.backup("verify", target.name)
 
 
+@pytest.mark.waits
 def test_schedule_keeps_groups_verifies_and_expires_removed_images(images, target):
     cluster, pool = images.cluster, images.pool
     cluster.start_daemon("backup", "backup", "serve")

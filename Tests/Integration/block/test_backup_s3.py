@@ -82,6 +82,7 @@ def test_listings_have_pages(gateway, images, add_target, workspace):
     assert target.names("db") == ["first"]
 
 
+@pytest.mark.waits
 def test_slow_downs_and_lost_answers_are_repeated(gateway, images, add_target, workspace):
     relay = Relay(workspace, gateway.address)
     target = add_target(f"s3://{new_bucket(gateway)}", *s3_options(workspace, relay.url, gateway.key))
@@ -101,6 +102,7 @@ def test_slow_downs_and_lost_answers_are_repeated(gateway, images, add_target, w
     assert_same(target.content("db", "first"), images.read("db"))
 
 
+@pytest.mark.waits
 def test_bad_servers_and_credentials(gateway, images, add_target, workspace):
     relay, bucket, backup = Relay(workspace, gateway.address), new_bucket(gateway), images.nacre.extended("backup")
     good, add = s3_options(workspace, relay.url, gateway.key), ("target", "add", "refused", f"s3://{bucket}")

@@ -184,6 +184,7 @@ def test_command_drops_one_client(images, workspace):
 
 
 @pytest.mark.long
+@pytest.mark.waits
 def test_dead_client_lets_go_only_when_its_image_is_needed(hosts, workspace):
     server, machine, _ = hosts
     server.up("--nbd-listen", server.address, "--allow-remote")

@@ -43,6 +43,7 @@ def test_the_manager_answers_on_the_monitors_port(ceph):
         assert (status, message) == (-errno.EINVAL, "No handler found for 'rbd task add remove'")
 
 
+@pytest.mark.waits
 def test_a_monitor_without_a_quorum_sends_clients_away(workspace):
     cluster = Cluster(workspace, 3, False)
     cluster.start_monitor("a")

@@ -24,6 +24,7 @@ def ceph(cluster, workspace):
 
 
 @pytest.mark.long
+@pytest.mark.waits
 def test_metrics_count_every_request(cluster, ceph, workspace):
     address = workspace.address()
     cluster.daemons["nbd"].stop()

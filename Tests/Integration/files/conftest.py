@@ -31,7 +31,7 @@ class HostFileSystem(FileSystem):
 
 @pytest.fixture
 def files(own_cluster, workspace, pytestconfig):
-    """A file system with two servers, in a cluster that needs keys. In `tools/against-ceph`, that is Ceph."""
+    """A file system with two servers, in a cluster that needs keys. In the suite against-ceph, that is Ceph."""
     if conf := pytestconfig.getoption("real_ceph"):
         files = CephFileSystem(conf, workspace)
         yield files

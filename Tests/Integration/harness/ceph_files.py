@@ -1,4 +1,4 @@
-"""A file system in the real Ceph of `tools/against-ceph --files`, as the control for tests of files."""
+"""A file system in the real Ceph of the suite files-on-ceph, as the control for tests of files."""
 
 from .ceph import RealCeph
 from .files import FileSystem

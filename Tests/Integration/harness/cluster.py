@@ -1,5 +1,6 @@
 """A cluster of separate processes on loopback."""
 
+import shutil
 import string
 import tempfile
 import time
@@ -7,6 +8,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
+from .archives import extract_cluster
 from .commands import Command
 from .processes import TIMEOUT, Process, Result, kill_all, wait_until
 from .truth import register_gateway
@@ -67,7 +69,27 @@ class Cluster:
 
     def start_from(self, archive: Path) -> None:
         """Starts the cluster whose directory is in the archive."""
-        self.workspace.attempt("tar", "-C", self.path, "-xf", archive).check_returncode()
+        extract_cluster(self.workspace, archive, "-C", self.path)
+        self._start_stored()
+
+    def make_template(self) -> Path:
+        """Creates the monitor and the OSDs, stops them, and returns a sparse copy of their directories."""
+        self.start_monitor()
+        for number in self.osds:
+            self.start_osd(number)
+        self.wait_until_healthy()
+        self.stop()
+        template = self.path.with_suffix(".template")
+        Command(self.workspace, "cp", "-a", "--sparse=always")(self.path, template)
+        shutil.rmtree(self.path)
+        return template
+
+    def start_from_template(self, template: Path) -> None:
+        """This saves writing the journals. All clusters of one template have the same id."""
+        Command(self.workspace, "cp", "-aT")(template, self.path)
+        self._start_stored()
+
+    def _start_stored(self) -> None:
         self.start_monitor()
         self.start_osds()
         self.start_gateway()

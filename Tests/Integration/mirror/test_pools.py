@@ -22,6 +22,7 @@ def limit_link(sites, workspace):
 
 @pytest.mark.timed
 @pytest.mark.parametrize("rate, size", [(10, 10 * MIB), (100, 80 * MIB)])
+@pytest.mark.waits
 def test_data_travels_once_on_a_slow_link(sites, pool, limit_link, check_times, rate, size):
     a, b, images = sites.a, sites.b, {f"{pool}/disk{n}": random_bytes(size, n) for n in range(4)}
     sites.enable(pool)

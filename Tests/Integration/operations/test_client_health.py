@@ -25,6 +25,11 @@ def start_with_two_networks(hosts):
     first.wait_until_healthy()
 
 
+def is_on_three_hosts(nacre):
+    pgs = nacre.json("pg", "dump")["pg_stats"]
+    return all(pg["state"] == "active+clean" and len(pg["acting"]) == 3 for pg in pgs)
+
+
 def drop(host, rule):
     host.run("nft", "add table inet fault; add chain inet fault input { type filter hook input priority 0; }")
     host.run("nft", f"add rule inet fault input {rule} drop")
@@ -35,6 +40,7 @@ def repair(host):
 
 
 @pytest.mark.long
+@pytest.mark.waits
 def test_closed_public_port_is_named_while_machines_hang(hosts):
     first, _, third = hosts
     start_with_two_networks(hosts)
@@ -54,9 +60,12 @@ def test_closed_public_port_is_named_while_machines_hang(hosts):
 
 
 @pytest.mark.long
+@pytest.mark.waits
 def test_loss_of_large_packets_and_of_the_cluster_network_is_named(hosts):
     first, _, third = hosts
     start_with_two_networks(hosts)
+    # Peering sends large packets. Their loss would block the heartbeats behind them, and the OSD would be marked down.
+    wait_until("peering has ended", lambda: is_on_three_hosts(first.nacre))
     drop(third, "iif eth1 meta length gt 1200")
     found = wait_until("idle OSDs notice it", lambda: details(first.nacre, "OSD_NETWORK_FAULT"))
     assert "(cluster network) exchanges no large packets" in found
@@ -69,6 +78,7 @@ def test_loss_of_large_packets_and_of_the_cluster_network_is_named(hosts):
 
 
 @pytest.mark.long
+@pytest.mark.waits
 def test_rule_of_the_harness_notices_a_wait_under_a_muted_check(own_cluster, workspace, monkeypatch):
     cluster = own_cluster()
     Images(cluster, "rbd", workspace).create("disk")
@@ -89,6 +99,7 @@ def test_rule_of_the_harness_notices_a_wait_under_a_muted_check(own_cluster, wor
 
 
 @pytest.mark.long
+@pytest.mark.waits
 def test_s3_gateway_is_listed_and_missed(own_cluster, workspace):
     cluster = own_cluster()
     cluster.nacre("config", "set", "mon", "mon_gateway_grace", 20)

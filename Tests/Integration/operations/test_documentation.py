@@ -55,6 +55,7 @@ def test_tables_of_commands_are_up_to_date(workspace):
     reading(generator, "help.json")("--check", TOP / "docs/reference/commands.md")
 
 
+@pytest.mark.waits
 def test_quickstart_serves_an_image_from_a_new_and_an_existing_directory(workspace):
     # With NACRE, it does not build the program.
     env = {"NACRE": NACRE, "MON": workspace.address(), "NBD": workspace.address(), "PATIENCE": 3}

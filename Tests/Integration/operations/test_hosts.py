@@ -89,6 +89,7 @@ def test_clients_see_no_error_when_another_host_is_killed(cluster, within):
 
 @pytest.mark.long
 @pytest.mark.timed
+@pytest.mark.waits
 def test_commands_do_not_wait_for_a_disconnected_host(cluster, within):
     first, second, _ = cluster
     first.disconnect()

@@ -9,6 +9,7 @@ from harness.webhook import TOKEN, Receiver
 
 
 @pytest.mark.long
+@pytest.mark.waits
 def test_calls_are_repeated_and_the_url_stays_secret(own_cluster, workspace):
     cluster = own_cluster(1, osds=0)
     nacre, receiver = cluster.nacre, Receiver(workspace, statuses=(307, 200), login="me:pw@")

@@ -1,3 +1,4 @@
+import Glibc
 import Synchronization
 
 /// The background jobs of a daemon, and how they are doing.
@@ -12,6 +13,9 @@ package final class PeriodicJobs: Sendable {
 
     private let jobs = Mutex<[String: Status]>([:])
 
+    /// Tests set this variable, so that they need not wait for the next run of a job.
+    private static let hasShortPauses = getenv("NACRE_SHORT_PAUSES").map { String(cString: $0) } == "1"
+
     package init() {}
 
     package var all: [Status] { jobs.withLock { $0.values.sorted { $0.name < $1.name } } }
@@ -20,7 +24,7 @@ package final class PeriodicJobs: Sendable {
     /// A simulation passes its own `sleep`.
     package func run(
         _ name: String, every pause: @autoclosure () -> Duration,
-        sleep: (Duration) async -> Void = { try? await Task.sleep(for: $0) }, _ body: () async throws -> Void
+        sleep: (Duration) async -> Void = PeriodicJobs.sleep, _ body: () async throws -> Void
     ) async {
         defer { jobs.withLock { $0[name] = nil } }
         while !Task.isCancelled {
@@ -33,5 +37,9 @@ package final class PeriodicJobs: Sendable {
             }
             await sleep(pause())
         }
+    }
+
+    package static func sleep(_ pause: Duration) async {
+        try? await Task.sleep(for: hasShortPauses && pause >= .seconds(5) ? pause / 5 : pause)
     }
 }
