@@ -39,11 +39,12 @@ def test_commands_of_suites_are_executable():
     assert [name for name in names if not os.access(TOP / name, os.X_OK)] == []
 
 
-def test_linked_runners_load_their_libraries_from_any_directory(tmp_path):
-    links = [path for path in (TOP / "tools").iterdir() if path.is_symlink()]
-    assert links
-    for link in links:
-        assert f"usage: tools/{link.name}" in subprocess.check_output([link, "--help"], cwd=tmp_path, text=True)
+def test_runners_of_suites_load_their_libraries_from_any_directory(tmp_path):
+    scripts = [path for folder in ("System", "Conformance") for path in (TOP / "Tests" / folder).iterdir()]
+    runners = [path for path in scripts if is_shell_script(path) and "--help" in path.read_text()]
+    assert runners
+    for path in runners:
+        assert f"usage: {path.relative_to(TOP)}" in subprocess.check_output([path, "--help"], cwd=tmp_path, text=True)
 
 
 def test_scripts_that_are_not_linted_exist():

@@ -1,8 +1,6 @@
 """The command line of tools/test."""
 
 import argparse
-import datetime
-import fcntl
 import os
 import shutil
 import signal
@@ -11,23 +9,19 @@ import sys
 import time
 from typing import NoReturn
 
-from suites import page, record, table
-from suites.runner import Result, Runner, Verdict
-from suites.table import TOP, Kind, Suite, Tier
+from suites import growth, record, schedule, table
+from suites.recorder import CheckoutError, Options, Recorder, head
+from suites.result import Result, Verdict
+from suites.runner import Runner
+from suites.table import TOP, Suite, Tier
 
 ENDING_SIGNALS = signal.SIGHUP, signal.SIGINT, signal.SIGTERM
+LOGS = TOP / ".build/suites"
 
 
 def refuse(message: str) -> NoReturn:
     print(message, file=sys.stderr)
     sys.exit(2)
-
-
-def git(*arguments: str) -> str:
-    result = subprocess.run(["git", "-C", TOP, *arguments], capture_output=True, text=True, check=False)
-    if result.returncode != 0:
-        refuse(f"--all and --record need a clone with a commit: {result.stderr.splitlines()[0]}")
-    return result.stdout.strip()
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -37,53 +31,57 @@ def parse_arguments() -> argparse.Namespace:
     arguments, names = parser.parse_known_args()
     if options := [name for name in names if name.startswith("-")]:
         refuse(f"unknown option {options[0]}: see tools/test --help")
-    if names and (arguments.all or arguments.soak):
-        refuse("give either a tier, or the names of areas and suites")
+    if bool(names) + arguments.all + arguments.soak > 1:
+        refuse("give either one tier, or the names of areas and suites")
     arguments.names = names
     return arguments
 
 
-def names_area(arguments: argparse.Namespace, suites: list[Suite]) -> bool:
-    return not set(arguments.names) <= {suite.name for suite in suites}
-
-
-def choose(arguments: argparse.Namespace) -> list[Suite]:
-    suites = table.load()
+def choose(arguments: argparse.Namespace, suites: list[Suite]) -> list[Suite]:
+    """The suites that the arguments ask for, without the builds that they need."""
     if arguments.soak:
-        return suites
+        failures = record.failures(record.load(), record.load(record.LOCAL_RECORD))
+        return schedule.soak_order([suite for suite in suites if suite.tier != Tier.BUILD], failures)
     if arguments.all:
-        if arguments.record:
-            refuse("--all leaves out long tests, so it cannot be recorded: name the suites, or give --soak")
-        return table.of_commit(suites, git("rev-parse", "HEAD"))
-    if not arguments.names:
-        return [suite for suite in suites if suite.tier == Tier.QUICK]
-    chosen = table.by_names(suites, arguments.names)
-    # The record names a commit, so the program must be that of this commit.
-    return table.with_builds(suites, chosen) if arguments.record and not names_area(arguments, chosen) else chosen
+        return table.of_commit(suites, head())
+    return table.by_names(suites, arguments.names) if arguments.names else table.of_tier(suites, Tier.QUICK)
 
 
-def committed_head() -> str:
-    generated = [f":!{path.relative_to(TOP)}" for path in (record.RECORD, page.PAGE)]
-    if changes := git("status", "--porcelain", "--", ".", *generated):
-        refuse(f"--record names a commit: first commit {changes.splitlines()[0].split(maxsplit=1)[1]}")
-    return git("rev-parse", "--short=8", "HEAD")
+def has_package_flags(arguments: argparse.Namespace, chosen: list[Suite]) -> bool:
+    """Whether the optimised build is that of the package. Otherwise it is the checked build."""
+    names_soak = any(suite.tier == Tier.SOAK and suite.name in arguments.names for suite in chosen)
+    return not arguments.all and (arguments.soak or arguments.record or names_soak)
 
 
-def add_to_record(result: Result, commit: str) -> None:
-    if committed_head() != commit:
-        refuse(f"{result.suite.name} is not recorded: the checkout has moved from {commit} during the run")
-    today = datetime.datetime.now(datetime.UTC).date().isoformat()
-    name, release = result.suite.name, record.current_release((TOP / "CHANGELOG.md").read_text())
-    # Another tools/test may be running.
-    with (TOP / ".build/record.lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        entries = record.load()
-        entries[name] = entries.get(name, record.Entry()).after(result, release, commit, today)
-        record.save(entries)
-        page.PAGE.write_text(page.text(entries, table.load()))
+def set_environment(arguments: argparse.Namespace, is_complete: bool, is_checked: bool) -> None:
+    build = ".build-checked/release" if is_checked else ".build/release"
+    # A test fails if a program is missing.
+    os.environ.update(BUILD=build, NACRE=str(TOP / build / "nacre"), NACRE_REQUIRE_PROGRAMS="1")
+    os.environ.pop("NACRE_CHECKED", None)
+    if is_checked:
+        os.environ["NACRE_CHECKED"] = "1"
+    # The timeouts of scripts only end hangs, so a busy machine gets longer ones.
+    os.environ.setdefault("PATIENCE", "3")
+    if arguments.all:
+        os.environ["LONG_PART"] = f"{table.long_part(table.load(), head())}/{table.LONG_PARTS}"
+    elif is_complete:
+        os.environ.pop("LONG_PART", None)
+    # The caller's options for pytest could deselect tests.
+    if is_complete:
+        os.environ.pop("PYTEST_ADDOPTS", None)
+    # In a directory of its own, the debug build does not wait for the lock of the release build.
+    os.environ["DEBUG_BUILD"] = ".build-whole" if is_complete else ".build"
 
 
-def run(runner: Runner, suites: list[Suite], commit: str | None) -> list[Result]:
+def incremental_builds(suites: list[Suite]) -> frozenset[str]:
+    """The builds that will not start from nothing."""
+    was_used = any(TOP.glob(".build-former")) or any(
+        (TOP / directory).exists() for directory in (os.environ["BUILD"], f"{os.environ['DEBUG_BUILD']}/debug")
+    )
+    return frozenset(suite.name for suite in table.of_tier(suites, Tier.BUILD) if was_used)
+
+
+def run(runner: Runner, suites: list[Suite], recorder: Recorder | None) -> list[Result]:
     results = []
     for number in ENDING_SIGNALS:
         # Under nohup, SIGHUP stays ignored.
@@ -92,11 +90,11 @@ def run(runner: Runner, suites: list[Suite], commit: str | None) -> list[Result]
     try:
         for result in runner.run(suites):
             results.append(result)
+            if recorder:
+                recorder.add(result)
             verdict = "FAILED" if result.verdict == Verdict.FAILED else result.verdict
-            line = f"{verdict:7} {result.suite.name:18} {result.seconds:4} s"
+            line = f"{verdict:7} {result.suite.name:18} {result.times}"
             print(f"{line}: {result.reason}" if result.reason else line, flush=True)
-            if commit and result.suite.kind != Kind.BUILD:
-                add_to_record(result, commit)
     except KeyboardInterrupt:
         sys.exit(130)
     finally:
@@ -106,7 +104,7 @@ def run(runner: Runner, suites: list[Suite], commit: str | None) -> list[Result]
     return results
 
 
-def report(runner: Runner, suites: list[Suite], results: list[Result], seconds: int) -> int:
+def report(runner: Runner, results: list[Result], *, planned: int, passed_before: int, seconds: int) -> int:
     """Prints the errors and the closing lines, and returns the exit status."""
     failed = [result for result in results if result.verdict == Verdict.FAILED]
     for result in failed:
@@ -114,9 +112,10 @@ def report(runner: Runner, suites: list[Suite], results: list[Result], seconds: 
         for line in result.output.errors()[-12:]:
             print(f"    {line.strip()[:200]}")
     passed = sum(result.verdict == Verdict.PASSED for result in results)
-    skipped = len(suites) - passed - len(failed)
-    print(f"\n{seconds // 60} min {seconds % 60} s in total")
-    print(f"{passed} passed, {len(failed)} failed" + (f", {skipped} skipped" if skipped else ""))
+    skipped = planned - passed - len(failed)
+    minutes = sum(result.times.processor_seconds for result in results) / 60
+    print(f"\n{seconds // 60} min {seconds % 60} s in total; {minutes:.1f} processor min of {growth.processor_name()}")
+    print(f"{passed + passed_before} passed, {len(failed)} failed" + (f", {skipped} skipped" if skipped else ""))
     return 1 if failed else 3 if skipped else 0
 
 
@@ -124,41 +123,46 @@ def main() -> int:
     start = time.monotonic()
     arguments = parse_arguments()
     try:
-        suites = choose(arguments)
+        suites = table.load()
+        chosen = choose(arguments, suites)
     except ValueError as error:
         refuse(str(error))
     if arguments.list:
-        for suite in suites:
+        for suite in table.with_builds(suites, chosen):
             print(f"{suite.name:18} {suite.tier:6} {suite.command}")
         return 0
 
-    is_complete = arguments.all or arguments.soak or arguments.record or names_area(arguments, suites)
+    names_area = not set(arguments.names) <= {suite.name for suite in suites}
+    is_complete = arguments.all or arguments.soak or arguments.record or names_area
     if is_complete and os.geteuid() != 0:
         refuse('these tests need root for namespaces and loop devices: use sudo -E env PATH="$PATH"')
     if not shutil.which("swift"):
         refuse("swift is not in the PATH: install Swift 6.3 from https://swift.org/install")
-    commit = committed_head() if arguments.record else None
     # Suites have no terminal, where sudo could ask for a password.
     if os.geteuid() != 0 and shutil.which("sudo"):
         subprocess.run(["sudo", "-v"], check=False)
 
-    # A test fails if a program is missing. The timeouts of scripts only end hangs, so a busy machine gets longer ones.
-    os.environ.update(NACRE=str(TOP / ".build/release/nacre"), NACRE_REQUIRE_PROGRAMS="1")
-    os.environ.setdefault("PATIENCE", "3")
-    if arguments.all:
-        part = table.long_part(table.load(), git("rev-parse", "HEAD"))
-        os.environ["LONG_PART"] = f"{part}/{table.LONG_PARTS}"
-    elif is_complete:
-        os.environ.pop("LONG_PART", None)
-    # The caller's options for pytest could deselect tests.
-    if is_complete:
-        os.environ.pop("PYTEST_ADDOPTS", None)
-    # In a directory of its own, the debug build does not wait for the lock of the release build.
-    os.environ["DEBUG_BUILD"] = ".build-whole" if is_complete else ".build"
-    runner = Runner(TOP / ".build/suites", allows_skips=not is_complete)
-    results = run(runner, suites, commit)
-    return report(runner, suites, results, int(time.monotonic() - start))
+    is_checked = not has_package_flags(arguments, chosen)
+    set_environment(arguments, is_complete, is_checked)
+    recorder = None
+    if arguments.all or arguments.soak or arguments.record or (not is_checked and (TOP / ".git").exists()):
+        path = record.CI_RECORD if arguments.all else record.RECORD
+        recorder = Recorder(Options(path, arguments.record, incremental_builds(suites)))
+    passed_before = [suite for suite in chosen if arguments.soak and recorder and recorder.has_passed(suite)]
+    for suite in passed_before:
+        print(f"passed  {suite.name:18} earlier, on the same inputs", flush=True)
+
+    planned = table.with_builds(suites, [suite for suite in chosen if suite not in passed_before])
+    runner = Runner(LOGS, allows_skips=not is_complete)
+    results = run(runner, planned, recorder)
+    for line in recorder.doubled() if recorder else []:
+        print(line)
+    seconds = int(time.monotonic() - start)
+    return report(runner, results, planned=len(planned), passed_before=len(passed_before), seconds=seconds)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    try:
+        sys.exit(main())
+    except CheckoutError as problem:
+        refuse(str(problem))

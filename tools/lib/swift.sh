@@ -8,6 +8,12 @@ source "$(dirname "${BASH_SOURCE[0]}")/long.sh"
 build_packages=(libisal-dev liburing-dev librocksdb-dev libgoogle-perftools-dev libnghttp2-14 libssl-dev
   liblz4-dev libzstd-dev pkg-config)
 build_flags=(-c release)
+# The checked build of tools/test never replaces the program of the package. Package.swift has its other flags.
+build_directory=.build
+if [[ ${NACRE_CHECKED:-} ]]; then
+  build_directory=.build-checked
+  build_flags+=(--scratch-path "$build_directory" -Xswiftc -assert-config -Xswiftc Debug -Xswiftc -DCHECKED)
+fi
 
 # With these, a clean debug build is faster, and a build after a small edit is slower.
 whole_module_flags=(-Xswiftc -whole-module-optimization -Xswiftc -num-threads -Xswiftc 1 -Xswiftc -disable-batch-mode
@@ -24,23 +30,20 @@ debug_flags=(-c debug)
 swift_build() { LD_PRELOAD=libtcmalloc_minimal.so.4 swift build "$@"; }
 build_release() { swift_build "${build_flags[@]}" "$@"; }
 
-# The modules whose optimised tests are long tests, and those that take so long to compile that they need NACRE_SOAK.
+# The modules whose tests with the trait `whenOptimised` are long tests, and those where they need NACRE_SOAK.
 long_modules=(Consensus ClusterMap Monitor RBD ObjectStore PlacementGroup RADOS Messenger)
 soak_modules=(CRUSH Console NBD)
+if [[ ${NACRE_CHECKED:-} ]]; then
+  NACRE_LONG_MODULES=$(in_long_part "${long_modules[@]}" | xargs)
+  [[ ${LONG_PART:-} ]] || NACRE_LONG_MODULES+=" ${soak_modules[*]}"
+  export NACRE_LONG_MODULES
+fi
 
-# The suites and tests with the trait `whenOptimised` that this run has, one on each line: MODULE NAME.
-optimised_tests() {
+# The suites and tests with that trait that this run leaves out, one on each line: MODULE NAME.
+omitted_tests() {
   local omitted
   omitted=$(printf '%s\n' "${long_modules[@]}" | grep -vxFf <(in_long_part "${long_modules[@]}") | xargs || true)
   [[ ${NACRE_SOAK:-} ]] || omitted+=" ${soak_modules[*]}"
   grep -rPzo --include='*.swift' '\.whenOptimised[^{]*?\b(struct|func) \K\w+' Tests/*/*Tests | tr '\0' '\n' |
-    sed -E 's|^Tests/\w+/(\w+)Tests/.*:|\1 |' | awk -v omitted=" $omitted " '!index(omitted, " " $1 " ")'
-}
-
-# Limits the package to what the tests need of the release build: the programs, and the modules with optimised tests. Files
-# that have only other tests are left out, so what tests share belongs in files without tests.
-limit_to_release_targets() {
-  NACRE_MODULES="nacre simulate store-crash-test $(optimised_tests | cut -d ' ' -f 1 | sort -u | xargs)"
-  NACRE_OMITTED_FILES=$(grep -rl --include='*.swift' '@Test' Tests | sort | xargs grep -L whenOptimised | xargs)
-  export NACRE_MODULES NACRE_OMITTED_FILES
+    sed -E 's|^Tests/\w+/(\w+)Tests/.*:|\1 |' | awk -v omitted=" $omitted " 'index(omitted, " " $1 " ")'
 }

@@ -38,7 +38,7 @@ package enum ProcessRunner {
         start: @escaping Start
     ) async throws(CommandError) {
         let (events, sink) = AsyncStream.makeStream(of: Event.self)
-        #if !DEBUG
+        #if !DEBUG && !CHECKED
             nacre_trust_exclusivity()
         #endif
         // If a peer disconnects, a write must fail, and the process must not end.

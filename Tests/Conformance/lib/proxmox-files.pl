@@ -1,4 +1,4 @@
-# Runs Proxmox's plugin for CephFS storage with ceph-fuse, for tools/file-suites. It writes to /etc/pve and /run.
+# Runs Proxmox's plugin for CephFS storage with ceph-fuse, for ../file-suites. It writes to /etc/pve and /run.
 #
 # usage: perl -I PVE_STORAGE/src proxmox-files.pl CEPH_CONF SECRET
 #

@@ -1,4 +1,4 @@
-# Runs Proxmox's plugin for RBD storage against the cluster of CEPH_CONF, for tools/proxmox.
+# Runs Proxmox's plugin for RBD storage against the cluster of CEPH_CONF, for Tests/Conformance/proxmox.
 #
 # usage: perl proxmox.pl RBDPlugin.pm POOL [FSID]
 #

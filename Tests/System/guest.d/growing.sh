@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154  # sourced by tools/guest
+# shellcheck shell=bash disable=SC2154  # sourced by Tests/System/guest
 # A device grows while the gateway holds its writes, and the gateway is killed in the middle of that. From Linux 6.9 on the kernel waits
 # with a new size for all that is under way, and takes no other connection meanwhile: the host must not hang. It has Debian 13's.
 prepare_guest trixie

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154  # sourced by tools/guest
+# shellcheck shell=bash disable=SC2154  # sourced by Tests/System/guest
 # A device has two gateways. One is killed, then the other hangs, then goes on, and then has the device again: fio, which writes the same blocks again and again,
 # sees no error, and finds what it wrote last, nothing older.
 pick_port

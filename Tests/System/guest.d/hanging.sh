@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154  # sourced by tools/guest
+# shellcheck shell=bash disable=SC2154  # sourced by Tests/System/guest
 # The gateway hangs, and then the whole cluster, and then two gateways with a device each: `unmap` comes back within 10 s, and says why
 # where it could do nothing.
 pick_port

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154  # sourced by tools/guest
+# shellcheck shell=bash disable=SC2154  # sourced by Tests/System/guest
 # Disks of a virtual machine that QEMU has over NBD grow by one command, while the machine does nothing and while it writes; and they
 # live through a restart of the gateway afterwards.
 rbd create --size 64M rbd/vm1

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154  # sourced by tools/guest
+# shellcheck shell=bash disable=SC2154  # sourced by Tests/System/guest
 # Each image has a name of its own under /dev/nacre, whatever signs it has: exactly the one that udev is given, and nothing else is there.
 # The devices have an empty disk, and what the kernel would show of their images lies in files.
 names=('a(1)' 'a_1_' 'b c' 'b\x20c' 'b c ' 'Zürich' '..' 'vm' 'vm-part1')

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154  # sourced by tools/guest
+# shellcheck shell=bash disable=SC2154  # sourced by Tests/System/guest
 # The image is mapped by `nacre rbd device map` and mounted. The gateway is restarted under it, by SIGTERM and by kill -9, and is away
 # for seconds: the work goes on when it is back, with no I/O error, also when the image is called otherwise by then and another is
 # exported by its name. Then the image grows, and the file system with it.

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154  # sourced by tools/guest
+# shellcheck shell=bash disable=SC2154  # sourced by Tests/System/guest
 # A disk that a virtual machine has through shared memory grows while the machine writes to it, and the machine goes on without an
 # error when the gateway is killed in the middle of that. There is a queue for each processor.
 rbd create --size 64M rbd/vm3

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from .record import Entry, Record
-from .table import TOP, Kind, Suite
+from .table import TOP, Suite, Tier
 
 PAGE = TOP / "docs/reference/conformance.md"
 
@@ -100,7 +100,7 @@ def sections(record: Record, suites: list[Suite]) -> Iterator[str]:
             yield from (f"- {reason} ({len(cases)})\n" for reason, cases in exclusions(name).items())
     yield OWN_HEAD
     for suite in suites:
-        if suite.name not in FOREIGN and suite.kind != Kind.BUILD:
+        if suite.name not in FOREIGN and suite.tier != Tier.BUILD:
             entry = entries[suite.name]
             yield row(f"`{suite.name}`", suite.tier, entry.passed or "", *last_pass(entry))
 

@@ -1,4 +1,4 @@
-"""The last complete pass of each suite."""
+"""The last complete pass of each suite, and how often the suite has failed."""
 
 import json
 import re
@@ -6,17 +6,32 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Self
 
-from .runner import Result, Verdict
-from .table import Suite, Tier
+from .result import Result, Verdict
+from .table import TOP, Suite, Tier
 
 RECORD = Path(__file__).with_name("record.json")
+# A run of CI on a clean clone. Its flags and its choice of tests differ from the record's, and so do its times.
+CI_RECORD = Path(__file__).with_name("ci-record.json")
+# The runs in this checkout, also those without --record.
+LOCAL_RECORD = TOP / ".build/suites/record.json"
 # A slice enters the rotation after so many passes.
 PASSES_OF_A_SLICE = 2
 
 
 @dataclass(frozen=True)
+class Circumstances:
+    release: str
+    commit: str
+    date: str
+    # The name of the processor. Empty if the times mean nothing, as those of a build that had little to do.
+    processor: str
+    # The hash of the suite's inputs. Empty if the pass cannot replace one of the soak.
+    inputs: str
+
+
+@dataclass(frozen=True)
 class Entry:
-    # How many passes were recorded. The fields up to `version` describe the last one.
+    # How many passes were recorded. The fields up to `inputs` describe the last one.
     passes: int = 0
     release: str = ""
     commit: str = ""
@@ -25,16 +40,24 @@ class Entry:
     failed: int = 0
     skipped: int = 0
     version: str = ""
+    seconds: int = 0
+    processor_seconds: int = 0
+    processor: str = ""
+    inputs: str = ""
+    # How many attempts have failed.
+    failures: int = 0
     # What became of the last attempt, if it was no pass.
     problem: str = ""
 
-    def after(self, result: Result, release: str, commit: str, date: str) -> Self:
+    def after(self, result: Result, run: Circumstances) -> Self:
         if result.verdict != Verdict.PASSED:
-            return replace(self, problem=f"{result.verdict} at {commit}: {result.reason}")
+            failures = self.failures + (result.verdict == Verdict.FAILED)
+            return replace(self, failures=failures, problem=f"{result.verdict} at {run.commit}: {result.reason}")
         output = result.output
-        return type(self)(
-            self.passes + 1, release, commit, date, output.passed, output.failed, len(output.skipped), output.version
-        )
+        entry = replace(self, passes=self.passes + 1, release=run.release, commit=run.commit, date=run.date)
+        entry = replace(entry, passed=output.passed, failed=output.failed, skipped=len(output.skipped))
+        entry = replace(entry, version=output.version, inputs=run.inputs, problem="")
+        return replace(entry, processor=run.processor, **asdict(result.times)) if run.processor else entry
 
 
 Record = dict[str, Entry]
@@ -45,17 +68,32 @@ def current_release(changelog: str) -> str:
     return str(re.findall(r"^## \D*([\d.]+)", changelog, re.MULTILINE)[0])
 
 
-def load() -> Record:
-    return {name: Entry(**fields) for name, fields in json.loads(RECORD.read_text()).items()}
+def load(path: Path = RECORD) -> Record:
+    return {name: Entry(**fields) for name, fields in json.loads(path.read_text()).items()} if path.exists() else {}
 
 
-def save(record: Record) -> None:
+def save(record: Record, path: Path) -> None:
     """One line for each suite, so that the results of different runs can be merged."""
     lines = [
         f"  {json.dumps(name)}: {json.dumps({key: value for key, value in asdict(entry).items() if value})}"
         for name, entry in sorted(record.items())
     ]
-    RECORD.write_text("{\n" + ",\n".join(lines) + "\n}\n")
+    # The run may be stopped at any moment.
+    unfinished = path.with_suffix(".unfinished")
+    unfinished.write_text("{\n" + ",\n".join(lines) + "\n}\n")
+    unfinished.replace(path)
+
+
+def has_passed(name: str, inputs: str, shared: Record, local: Record, needs_shared: bool) -> bool:
+    """Whether the suite has passed on these inputs, and has not failed since."""
+    in_shared, in_local = shared.get(name, Entry()), local.get(name, Entry())
+    candidates = [in_shared] if needs_shared else [in_shared, in_local]
+    return not in_local.problem and any(entry.inputs == inputs and not entry.problem for entry in candidates)
+
+
+def failures(*records: Record) -> dict[str, int]:
+    names = {name for record in records for name in record}
+    return {name: max(record.get(name, Entry()).failures for record in records) for name in names}
 
 
 def problems(record: Record, suites: list[Suite]) -> list[str]:

@@ -1,79 +1,92 @@
-"""Runs suites, as many at a time as their kinds allow."""
+"""Runs the processes of suites, limits their time, and measures it."""
 
 import contextlib
+import ctypes
+import functools
+import itertools
 import os
 import signal
 import subprocess
 import time
 from collections.abc import Iterator
-from dataclasses import dataclass
-from enum import StrEnum
 from pathlib import Path
-from typing import BinaryIO
 
-from .output import SKIPS, Output
-from .table import TOP, Kind, Suite
+from .output import Output
+from .result import Result, Times, Verdict, judge
+from .schedule import next_suite
+from .table import TOP, Kind, Suite, Tier
 
-# The exit status of `not_run` in Tests/Conformance/lib/foreign.sh.
-NOT_RUN_STATUS = 77
 # The time between SIGTERM and SIGKILL, in which a suite cleans up.
 CLEANUP_SECONDS = 30
+POLL_SECONDS = 0.05
+PR_SET_CHILD_SUBREAPER = 36
+# Those of `pick_port` in common.sh. Suites that run at the same time get different parts of them.
+PORTS = range(20000, 32000)
+OWN_MOUNTS = ["unshare", "--mount", "--propagation", "slave"]
 
 
-class Verdict(StrEnum):
-    PASSED = "passed"
-    FAILED = "failed"
-    NOT_RUN = "not run"
+@functools.cache
+def may_have_own_mounts() -> bool:
+    return subprocess.run([*OWN_MOUNTS, "true"], capture_output=True, check=False).returncode == 0
 
 
-@dataclass(frozen=True)
-class Result:
-    suite: Suite
-    verdict: Verdict
-    # Why it has not passed.
-    reason: str
-    seconds: int
-    output: Output
-
-
-def judge(suite: Suite, status: int, seconds: int, output: Output, allows_skips: bool) -> Result:
-    verdict, reason = Verdict.PASSED, ""
-    # Only suites that need more than Debian may lack something.
-    if status == NOT_RUN_STATUS and output.reason_not_run and not suite.areas:
-        verdict, reason = Verdict.NOT_RUN, output.reason_not_run
-    elif status != 0:
-        verdict, reason = Verdict.FAILED, "timeout" if seconds >= suite.minutes * 60 else f"exit status {status}"
-    elif not allows_skips and (skips := output.unlisted_skips(suite.name, SKIPS.read_text())):
-        verdict, reason = Verdict.FAILED, f"{SKIPS.relative_to(TOP)} has no reason for {'; '.join(skips[:3])}"
-    elif suite.kind != Kind.BUILD and output.passed == 0:
-        verdict, reason = Verdict.FAILED, "it reports no passed test"
-    return Result(suite, verdict, reason, seconds, output)
-
-
-@dataclass(frozen=True)
 class Job:
-    suite: Suite
-    process: subprocess.Popen[bytes]
-    # Stays open, because another run of this suite may replace the file.
-    log: BinaryIO
-    start: float
-    in_background: bool
+    """The processes of one suite. They are a process group, whose leader passes SIGTERM on to the others."""
 
-    def wait(self) -> int:
-        """Returns the exit status when no process of the suite is left. `timeout` leads their process group."""
-        status = self.process.wait()
-        deadline = time.monotonic() + CLEANUP_SECONDS
+    def __init__(self, suite: Suite, log: Path, ports: range) -> None:
+        self.suite = suite
+        self.ports = ports
+        self.processor_seconds = 0.0
+        self._start = time.monotonic()
+        self._seconds_left = suite.minutes * 60.0
+        self._is_late = False
+        self._kill_time: float | None = None
+        log.unlink(missing_ok=True)
+        # Stays open, because another run of this suite may replace the file.
+        self._log = log.open("a+b")
+        leader = ["setpriv", "--pdeathsig", "TERM", "timeout", f"--kill-after={CLEANUP_SECONDS}", "0"]
+        priority = ["chrt", "--idle", "0"] if suite.kind == Kind.BACKGROUND else []
+        # A test that copies the table of mounts would keep the file systems of the suite beside it in use.
+        mounts = OWN_MOUNTS if suite.kind == Kind.SHARED and may_have_own_mounts() else []
+        self.leader = subprocess.Popen(
+            [*leader, *priority, *mounts, "bash", "-c", suite.command],
+            cwd=TOP,
+            env=os.environ | {"NACRE_PORTS": f"{ports[0]}-{ports[-1]}"},
+            stdin=subprocess.DEVNULL,
+            stdout=self._log,
+            stderr=self._log,
+            process_group=0,
+        )
+
+    def spend(self, seconds: float) -> None:
+        """Counts time against the suite's limit."""
+        self._seconds_left -= seconds
+        if self._seconds_left < 0 and not self._is_late:
+            self._is_late = True
+            self.terminate()
+
+    def terminate(self) -> None:
+        if self.leader.returncode is None:
+            os.kill(self.leader.pid, signal.SIGTERM)
+
+    def has_ended(self) -> bool:
+        """True when no process is left. Kills those that outlive the leader for too long."""
+        if self.leader.returncode is None:
+            return False
+        self._kill_time = self._kill_time or time.monotonic() + CLEANUP_SECONDS
+        is_overdue = time.monotonic() > self._kill_time
         with contextlib.suppress(ProcessLookupError, PermissionError):
-            while time.monotonic() < deadline:
-                os.killpg(self.process.pid, 0)
-                time.sleep(0.05)
-            os.killpg(self.process.pid, signal.SIGKILL)
-        return status
+            os.killpg(self.leader.pid, signal.SIGKILL if is_overdue else 0)
+            return is_overdue
+        return True
 
-    def output(self) -> Output:
-        with self.log:
-            self.log.seek(0)
-            return Output(self.log.read().decode(errors="replace"))
+    def result(self, allows_skips: bool) -> Result:
+        times = Times(round(time.monotonic() - self._start), round(self.processor_seconds))
+        with self._log:
+            self._log.seek(0)
+            output = Output(self._log.read().decode(errors="replace"))
+            self._log.write(f"\n{self.suite.name} took {times}\n".encode())
+        return judge(self.suite, None if self._is_late else self.leader.returncode, times, output, allows_skips)
 
 
 class Runner:
@@ -81,64 +94,65 @@ class Runner:
         self._logs = logs
         self._allows_skips = allows_skips
         self._processors = len(os.sched_getaffinity(0))
-        # By process id.
-        self._running: dict[int, Job] = {}
+        self._running: list[Job] = []
+        # Processes whose parent has ended become children of this one, which so learns their processor time.
+        ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 
     def log(self, suite: Suite) -> Path:
         return self._logs / f"{suite.name}.log"
 
     def run(self, suites: list[Suite]) -> Iterator[Result]:
-        """Yields each result when its suite ends. After a failed build, no further suite starts."""
+        """Yields each result when its suite ends. Suites whose build has failed do not start."""
         self._logs.mkdir(parents=True, exist_ok=True)
-        # Tests with real clusters leave a third of the processors' time idle.
-        early = [suite for suite in suites if suite.kind == Kind.BUILD][1:]
-        for suite in early:
-            self._start(suite, in_background=True)
-        for suite in suites:
-            for result in self._take_turn(suite, is_started=suite in early):
-                yield result
-                if result.suite.kind == Kind.BUILD and result.verdict != Verdict.PASSED:
-                    return
-        while self._running:
-            yield self._finish_one()
+        waiting = list(suites)
+        while waiting or self._running:
+            while suite := next_suite(waiting, [job.suite for job in self._running], self._processors):
+                waiting.remove(suite)
+                self._running.append(Job(suite, self.log(suite), self._free_ports()))
+            result = self._finish_one()
+            if result.suite.tier == Tier.BUILD and result.verdict != Verdict.PASSED:
+                waiting = [suite for suite in waiting if result.suite.name not in suite.needs]
+            yield result
 
     def stop(self) -> None:
         """Ends the suites that still run. They clean up after themselves."""
-        for job in self._running.values():
-            job.process.terminate()
-        for job in self._running.values():
-            job.wait()
+        for job in self._running:
+            job.terminate()
+        while self._running:
+            self._finish_one()
 
-    def _take_turn(self, suite: Suite, is_started: bool) -> Iterator[Result]:
-        if suite.kind == Kind.BACKGROUND:
-            self._start(suite, in_background=True)
-        elif suite.kind == Kind.SHARED:
-            yield from self._wait(self._processors - 1)
-            self._start(suite, in_background=False)
-        else:
-            yield from self._wait(0)
-            if not is_started:
-                self._start(suite, in_background=False)
-            while any(job.suite == suite for job in self._running.values()):
-                yield self._finish_one()
-
-    def _start(self, suite: Suite, in_background: bool) -> None:
-        priority = ["chrt", "--idle", "0"] if in_background else []
-        timeout = ["timeout", f"--kill-after={CLEANUP_SECONDS}", f"{suite.minutes}m"]
-        command = [*timeout, *priority, "bash", "-c", suite.command]
-        self.log(suite).unlink(missing_ok=True)
-        log = self.log(suite).open("w+b")
-        process = subprocess.Popen(command, cwd=TOP, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        self._running[process.pid] = Job(suite, process, log, time.monotonic(), in_background)
-
-    def _wait(self, count: int) -> Iterator[Result]:
-        """Until at most so many suites run, apart from those in the background."""
-        while sum(not job.in_background for job in self._running.values()) > count:
-            yield self._finish_one()
+    def _free_ports(self) -> range:
+        size = len(PORTS) // (self._processors + 3)
+        parts = (PORTS[start : start + size] for start in itertools.count(0, size))
+        return next(part for part in parts if all(job.ports != part for job in self._running))
 
     def _finish_one(self) -> Result:
-        ended = os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT)
-        assert ended is not None
-        job = self._running.pop(ended.si_pid)
-        status = job.wait()
-        return judge(job.suite, status, int(time.monotonic() - job.start), job.output(), self._allows_skips)
+        while True:
+            for job in self._running:
+                self._reap(job)
+                if job.has_ended():
+                    self._running.remove(job)
+                    return job.result(self._allows_skips)
+            self._reap_strays()
+            start = time.monotonic()
+            time.sleep(POLL_SECONDS)
+            # A suite in the background may get no processor while others run.
+            for job in [job for job in self._running if job.suite.kind != Kind.BACKGROUND] or self._running:
+                job.spend(time.monotonic() - start)
+
+    @staticmethod
+    def _reap(job: Job) -> None:
+        with contextlib.suppress(ChildProcessError):
+            while (ended := os.wait4(-job.leader.pid, os.WNOHANG))[0]:
+                pid, status, usage = ended
+                job.processor_seconds += usage.ru_utime + usage.ru_stime
+                if pid == job.leader.pid:
+                    job.leader.returncode = os.waitstatus_to_exitcode(status)
+
+    def _reap_strays(self) -> None:
+        """Orphans that have left the process group of their suite. Their time is not counted."""
+        with contextlib.suppress(ChildProcessError):
+            while ended := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT | os.WNOHANG):
+                if any(os.getpgid(ended.si_pid) == job.leader.pid for job in self._running):
+                    return
+                os.waitpid(ended.si_pid, 0)

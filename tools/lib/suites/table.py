@@ -10,9 +10,12 @@ TABLE = TOP / "tools/suites"
 FOUNDATIONS = frozenset({"Base", "Cluster"})
 # Each part of the long tests takes about as long as a slice.
 LONG_PARTS = 6
+# CI and areas leave this build out, and with it the suites that need it. Their optimised build has the same checks.
+DEBUG_BUILD = "debug-build"
 
 
 class Tier(StrEnum):
+    BUILD = "build"
     QUICK = "quick"
     CORE = "core"
     LONG = "long"
@@ -21,9 +24,10 @@ class Tier(StrEnum):
 
 
 class Kind(StrEnum):
-    BUILD = "build"
+    QUIET = "quiet"
     ALONE = "alone"
     SHARED = "shared"
+    WAITING = "waiting"
     BACKGROUND = "background"
 
 
@@ -34,6 +38,10 @@ class Suite:
     kind: Kind
     minutes: int
     areas: frozenset[str]
+    # The builds that its line names.
+    uses: frozenset[str]
+    # These, and the builds that they need.
+    needs: frozenset[str]
     command: str
 
 
@@ -50,16 +58,25 @@ def parse_areas(text: str) -> frozenset[str]:
     return areas | FOUNDATIONS
 
 
+def parse_needs(text: str, above: list[Suite]) -> tuple[frozenset[str], frozenset[str]]:
+    builds = {suite.name: suite for suite in above if suite.tier == Tier.BUILD}
+    names = frozenset() if text == "-" else frozenset(f"{word}-build" for word in text.split(","))
+    if unknown := names - builds.keys():
+        raise ValueError(f"no line above defines {min(unknown)}")
+    return names, names.union(*(builds[name].needs for name in names))
+
+
 def parse(text: str) -> list[Suite]:
     suites: list[Suite] = []
     for number, line in enumerate(text.splitlines(), 1):
         if not line.strip() or line.startswith("#"):
             continue
         try:
-            name, tier, kind, minutes, areas, command = line.split(maxsplit=5)
+            name, tier, kind, minutes, areas, needs, command = line.split(maxsplit=6)
             if any(suite.name == name for suite in suites):
                 raise ValueError(f"{name} is defined twice")
-            suites.append(Suite(name, Tier(tier), Kind(kind), int(minutes), parse_areas(areas), command))
+            builds = parse_needs(needs, suites)
+            suites.append(Suite(name, Tier(tier), Kind(kind), int(minutes), parse_areas(areas), *builds, command))
         except ValueError as error:
             raise ValueError(f"tools/suites, line {number}: {error}") from None
     return suites
@@ -69,22 +86,23 @@ def load() -> list[Suite]:
     return parse(TABLE.read_text())
 
 
-def slices_of(suites: list[Suite]) -> list[Suite]:
-    return [suite for suite in suites if suite.tier == Tier.SLICE]
+def of_tier(suites: list[Suite], tier: Tier) -> list[Suite]:
+    return [suite for suite in suites if suite.tier == tier]
 
 
 def long_part(suites: list[Suite], commit: str) -> int:
     """The part of the long tests that a commit runs, from 1 on. It is 0 if the commit runs a slice instead."""
-    slices = len(slices_of(suites))
+    slices = len(of_tier(suites, Tier.SLICE))
     return max(0, int(commit, 16) % (slices + LONG_PARTS) + 1 - slices)
 
 
 def of_commit(suites: list[Suite], commit: str) -> list[Suite]:
     """What CI runs for a commit: the core, and either one slice or one part of the long suites."""
-    slices, long = slices_of(suites), [suite for suite in suites if suite.tier == Tier.LONG]
+    slices, long = of_tier(suites, Tier.SLICE), of_tier(suites, Tier.LONG)
     part = long_part(suites, commit)
     chosen = long[part - 1 :: LONG_PARTS] if part else [slices[int(commit, 16) % (len(slices) + LONG_PARTS)]]
-    return [suite for suite in suites if suite.tier in (Tier.QUICK, Tier.CORE) or suite in chosen]
+    always = [suite for suite in suites if suite.tier in (Tier.QUICK, Tier.CORE) and DEBUG_BUILD not in suite.needs]
+    return [suite for suite in suites if suite in always or suite in chosen]
 
 
 def by_names(suites: list[Suite], names: list[str]) -> list[Suite]:
@@ -98,20 +116,14 @@ def by_names(suites: list[Suite], names: list[str]) -> list[Suite]:
             known = ", ".join(sorted(areas.values()))
             raise ValueError(f"there is no suite or area {name}: give one of {known}, or see tools/test --soak --list")
     wanted = {areas[name.lower()] for name in names if name not in named}
-    return [suite for suite in suites if suite.areas & wanted or suite.name in names]
+    return [
+        suite for suite in suites if (suite.areas & wanted and DEBUG_BUILD not in suite.needs) or suite.name in names
+    ]
 
 
 def with_builds(suites: list[Suite], chosen: list[Suite]) -> list[Suite]:
-    """The chosen suites, after the builds that they use.
-
-    A suite of the core uses the last build above it in the table. All others use the first build.
-    """
-    builds = [suite for suite in suites if suite.kind == Kind.BUILD]
-
-    def build_of(suite: Suite) -> list[Suite]:
-        if suite.tier in (Tier.SLICE, Tier.SOAK):
-            return builds[:1]
-        return [build for build in builds if suites.index(build) <= suites.index(suite)][-1:]
-
-    used = {build for suite in chosen for build in build_of(suite)}
-    return [build for build in builds if build in used] + [suite for suite in chosen if suite.kind != Kind.BUILD]
+    """The chosen suites, with each build before the first suite that needs it."""
+    ordered: list[Suite] = []
+    for suite in chosen:
+        ordered += [build for build in suites if build.name in suite.needs] + [suite]
+    return list(dict.fromkeys(ordered))
