@@ -60,6 +60,26 @@ def test_hash_follows_contents_compiler_and_settings(tmp_path):
     assert len({first, *others, hashed()}) == 5
 
 
+def test_hash_follows_the_contents_of_other_projects_tests(tmp_path):
+    def hashed(text):
+        (tmp_path / "blktests/check").write_text(text)
+        return Inputs("swift", {"BLKTESTS": "../blktests"}, tmp_path / "clone").hash_of(NAMED["blktests"], SUITES)
+
+    git(tmp_path, "init", "clone")
+    (tmp_path / "blktests").mkdir()
+    assert hashed("old") != hashed("new") == hashed("new")
+
+
+def test_change_that_was_undone_is_noticed(tmp_path):
+    git(tmp_path, "init")
+    (tmp_path / "code").write_text("old")
+    os.utime(tmp_path / "code", (0, 0))
+    before = Inputs("swift", {}, tmp_path)
+    assert before.is_untouched(NAMED["thrash"], Inputs("swift", {}, tmp_path))
+    (tmp_path / "code").write_text("old")
+    assert not before.is_untouched(NAMED["thrash"], Inputs("swift", {}, tmp_path))
+
+
 @pytest.mark.skipif(os.geteuid() != 0, reason="a soak needs root")
 def test_stopped_soak_continues_and_repeats_only_what_has_changed(tmp_path):
     top, pipe, runs = tmp_path / "clone", tmp_path / "pipe", tmp_path / "runs"
@@ -70,7 +90,7 @@ def test_stopped_soak_continues_and_repeats_only_what_has_changed(tmp_path):
     (top / "Sources").mkdir()
     text = f"""
 release-build build alone 1 - -       true
-first         soak  alone 1 - release echo first >>{runs}; echo ok one
+first         core  alone 1 - release echo first >>{runs}; echo ok one; [ -z "$FAIL" ]
 second        soak  alone 1 - release echo second >>{runs}; [ ! -e {pipe} ] || cat {pipe}; echo ok two
 """
     (top / "tools/suites").write_text(text)
@@ -85,6 +105,7 @@ second        soak  alone 1 - release echo second >>{runs}; [ ! -e {pipe} ] || c
         return runs.read_text().split()
 
     with subprocess.Popen(soak, stdout=subprocess.DEVNULL) as stopped, pipe.open("w"):
+        assert "another soak runs" in subprocess.run(soak, capture_output=True, text=True, check=False).stderr
         stopped.send_signal(signal.SIGTERM)
         assert stopped.wait() == 130
     pipe.unlink()
@@ -92,5 +113,7 @@ second        soak  alone 1 - release echo second >>{runs}; [ ! -e {pipe} ] || c
     assert suites_run() == []
     (top / "tools/suites").write_text(text.replace("ok one", "ok corrected"))
     assert suites_run() == ["first"]
+    assert subprocess.run([soak[0], "first"], env=os.environ | {"FAIL": "1"}, check=False).returncode == 1
+    assert suites_run() == ["first"]
     (top / "Sources/new.swift").write_text("")
-    assert suites_run() == ["first", "second"]
+    assert sorted(suites_run()) == ["first", "second"]

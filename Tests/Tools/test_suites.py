@@ -256,14 +256,21 @@ def test_pass_counts_on_the_same_inputs_until_a_failure():
     assert not record.has_passed("one", "hash", failed, {}, needs_shared=False)
 
 
+@pytest.mark.parametrize("text", ["", "[]", '{"one": {"colour": 1}}'])
+def test_damaged_record_is_named(tmp_path, text):
+    (path := tmp_path / "record.json").write_text(text)
+    with pytest.raises(record.RecordError, match=r"record\.json is damaged: restore it"):
+        record.load(path)
+
+
 def test_doubled_suite_is_named_and_a_slow_machine_is_not():
     earlier = {name: record.Entry(processor_seconds=100, processor="fast") for name in "abcde"}
     slow = dict.fromkeys(earlier, 250)
-    assert list(growth.doubled(slow, earlier, "slow")) == []
-    (line,) = growth.doubled(slow | {"b": 500}, earlier, "slow")
-    assert line == "b has doubled: it took 500 processor s instead of about 250"
+    assert not growth.doubled(slow, earlier, "slow")
+    (line,) = growth.doubled(slow | {"b": 500}, earlier, "slow").values()
+    assert line == "b has doubled: 500 processor s instead of about 250"
     # One suite alone says nothing about the machine.
-    assert [len(list(growth.doubled({"b": 200}, earlier, name))) for name in ("fast", "slow")] == [1, 0]
+    assert [len(growth.doubled({"b": 200}, earlier, name)) for name in ("fast", "slow")] == [1, 0]
 
 
 @pytest.mark.parametrize("heading", ["0.12", "Unreleased: 0.12, level 12"])

@@ -1,6 +1,7 @@
 """The command line of tools/test."""
 
 import argparse
+import fcntl
 import os
 import shutil
 import signal
@@ -10,7 +11,8 @@ import time
 from typing import NoReturn
 
 from suites import growth, record, schedule, table
-from suites.recorder import CheckoutError, Options, Recorder, head
+from suites.record import RecordError
+from suites.recorder import Options, Recorder, head
 from suites.result import Result, Verdict
 from suites.runner import Runner
 from suites.table import TOP, Suite, Tier
@@ -81,6 +83,26 @@ def incremental_builds(suites: list[Suite]) -> frozenset[str]:
     return frozenset(suite.name for suite in table.of_tier(suites, Tier.BUILD) if was_used)
 
 
+def lock_soak() -> None:
+    """Holds the lock until this process ends."""
+    LOGS.mkdir(parents=True, exist_ok=True)
+    try:
+        fcntl.flock(os.open(LOGS, os.O_RDONLY), fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        refuse("another soak runs in this checkout: wait for it, or stop it")
+
+
+def make_recorder(arguments: argparse.Namespace, suites: list[Suite], is_checked: bool) -> Recorder | None:
+    """None if there is no clone, and the run needs none."""
+    try:
+        head()
+    except RecordError:
+        if not (arguments.soak or arguments.record):
+            return None
+    path = record.CI_RECORD if arguments.all else None if is_checked else record.RECORD
+    return Recorder(Options(path, arguments.record, incremental_builds(suites)))
+
+
 def run(runner: Runner, suites: list[Suite], recorder: Recorder | None) -> list[Result]:
     results = []
     for number in ENDING_SIGNALS:
@@ -95,6 +117,8 @@ def run(runner: Runner, suites: list[Suite], recorder: Recorder | None) -> list[
             verdict = "FAILED" if result.verdict == Verdict.FAILED else result.verdict
             line = f"{verdict:7} {result.suite.name:18} {result.times}"
             print(f"{line}: {result.reason}" if result.reason else line, flush=True)
+            for line in recorder.newly_doubled() if recorder else []:
+                print(line, flush=True)
     except KeyboardInterrupt:
         sys.exit(130)
     finally:
@@ -144,10 +168,9 @@ def main() -> int:
 
     is_checked = not has_package_flags(arguments, chosen)
     set_environment(arguments, is_complete, is_checked)
-    recorder = None
-    if arguments.all or arguments.soak or arguments.record or (not is_checked and (TOP / ".git").exists()):
-        path = record.CI_RECORD if arguments.all else record.RECORD
-        recorder = Recorder(Options(path, arguments.record, incremental_builds(suites)))
+    if arguments.soak:
+        lock_soak()
+    recorder = make_recorder(arguments, suites, is_checked)
     passed_before = [suite for suite in chosen if arguments.soak and recorder and recorder.has_passed(suite)]
     for suite in passed_before:
         print(f"passed  {suite.name:18} earlier, on the same inputs", flush=True)
@@ -155,8 +178,6 @@ def main() -> int:
     planned = table.with_builds(suites, [suite for suite in chosen if suite not in passed_before])
     runner = Runner(LOGS, allows_skips=not is_complete)
     results = run(runner, planned, recorder)
-    for line in recorder.doubled() if recorder else []:
-        print(line)
     seconds = int(time.monotonic() - start)
     return report(runner, results, planned=len(planned), passed_before=len(passed_before), seconds=seconds)
 
@@ -164,5 +185,5 @@ def main() -> int:
 if __name__ == "__main__":
     try:
         sys.exit(main())
-    except CheckoutError as problem:
+    except RecordError as problem:
         refuse(str(problem))

@@ -2,7 +2,7 @@
 
 import re
 import statistics
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 
 from .record import Record
@@ -21,10 +21,11 @@ def processor_name() -> str:
     return f"{name}, family {family}, model {model}"
 
 
-def doubled(processor_seconds: Mapping[str, int], record: Record, processor: str) -> Iterator[str]:
+def doubled(processor_seconds: Mapping[str, int], record: Record, processor: str) -> dict[str, str]:
     """A line for each such suite. A machine that makes all suites slower is not the fault of one."""
     known = {name: record[name] for name in processor_seconds if name in record and record[name].processor}
     ratios = {name: processor_seconds[name] / max(entry.processor_seconds, 1) for name, entry in known.items()}
+    lines = {}
     for name, entry in known.items():
         peers = [
             ratios[peer]
@@ -36,4 +37,5 @@ def doubled(processor_seconds: Mapping[str, int], record: Record, processor: str
         slowdown = statistics.median(peers) if len(peers) >= MINIMUM_SAMPLE else 1
         expected = entry.processor_seconds * slowdown
         if processor_seconds[name] >= max(2 * expected, MINIMUM_SECONDS):
-            yield f"{name} has doubled: it took {processor_seconds[name]} processor s instead of about {expected:.0f}"
+            lines[name] = f"{name} has doubled: {processor_seconds[name]} processor s instead of about {expected:.0f}"
+    return lines

@@ -10,6 +10,7 @@ import re
 import subprocess
 from collections.abc import Mapping
 from pathlib import Path
+from typing import Self
 
 from .table import DEBUG_BUILD, TOP, Suite
 
@@ -40,11 +41,9 @@ class Inputs:
         self._environment = environment
         self._top = top
         names = git(top, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
-        self._files = {
-            name: self._digest(top / name)
-            for name in sorted(names)
-            if os.path.lexists(top / name) and not RESULTS.fullmatch(name)
-        }
+        names = [name for name in sorted(names) if os.path.lexists(top / name) and not RESULTS.fullmatch(name)]
+        self._write_times = {name: (top / name).lstat().st_mtime_ns for name in names}
+        self._files = {name: self._digest(top / name) for name in names}
 
     @staticmethod
     def _digest(path: Path) -> str:
@@ -54,16 +53,31 @@ class Inputs:
     def hash_of(self, suite: Suite, builds: list[Suite]) -> str:
         commands = [build.command for build in builds if build.name in suite.needs] + [suite.command]
         scripts = suite.command + "".join(self._text(word) for word in suite.command.split())
-        settings = [
-            f"{name}={value}"
-            for name, value in sorted(self._environment.items())
-            if SETTINGS.fullmatch(name) or (FOREIGN_SOURCES.fullmatch(name) and name in scripts)
+        variables = sorted(self._environment.items())
+        settings = [f"{name}={value}" for name, value in variables if SETTINGS.fullmatch(name)]
+        settings += [
+            f"{name}={self._foreign_digest(value)}"
+            for name, value in variables
+            if FOREIGN_SOURCES.fullmatch(name) and name in scripts
         ]
         files = [f"{name} {self._files[name]}" for name in self.files_of(suite)]
         return hashlib.sha256("\0".join([self._compiler, *commands, *settings, *files]).encode()).hexdigest()[:20]
 
+    def is_untouched(self, suite: Suite, later: Self) -> bool:
+        """False also if a change was undone, because a build may have seen it."""
+        times = [{name: each._write_times[name] for name in each.files_of(suite)} for each in (self, later)]
+        return times[0] == times[1]
+
     def files_of(self, suite: Suite) -> list[str]:
         return [name for name in self._files if self._may_read(suite, name)]
+
+    def _foreign_digest(self, value: str) -> str:
+        """That of a file or a directory. Anything else, such as the address of a repository, stands for itself."""
+        path = self._top / value
+        if not value or not path.exists():
+            return value
+        files = sorted(each for each in (path, *path.rglob("*")) if each.is_file() and ".git" not in each.parts)
+        return " ".join(f"{each.relative_to(path)} {self._digest(each)}" for each in files)
 
     def _text(self, name: str) -> str:
         return (self._top / name).read_text() if name in self._files else ""

@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Self
@@ -16,6 +17,10 @@ CI_RECORD = Path(__file__).with_name("ci-record.json")
 LOCAL_RECORD = TOP / ".build/suites/record.json"
 # A slice enters the rotation after so many passes.
 PASSES_OF_A_SLICE = 2
+
+
+class RecordError(Exception):
+    """A record cannot be read, or the checkout is not in the state that it needs."""
 
 
 @dataclass(frozen=True)
@@ -69,7 +74,11 @@ def current_release(changelog: str) -> str:
 
 
 def load(path: Path = RECORD) -> Record:
-    return {name: Entry(**fields) for name, fields in json.loads(path.read_text()).items()} if path.exists() else {}
+    try:
+        return {name: Entry(**fields) for name, fields in json.loads(path.read_text()).items()} if path.exists() else {}
+    except (ValueError, TypeError, AttributeError):
+        remedy = "remove it" if path == LOCAL_RECORD else "restore it with git"
+        raise RecordError(f"{path} is damaged: {remedy}") from None
 
 
 def save(record: Record, path: Path) -> None:
@@ -79,9 +88,9 @@ def save(record: Record, path: Path) -> None:
         for name, entry in sorted(record.items())
     ]
     # The run may be stopped at any moment.
-    unfinished = path.with_suffix(".unfinished")
+    unfinished = TOP / ".build/record.unfinished"
     unfinished.write_text("{\n" + ",\n".join(lines) + "\n}\n")
-    unfinished.replace(path)
+    shutil.move(unfinished, path)
 
 
 def has_passed(name: str, inputs: str, shared: Record, local: Record, needs_shared: bool) -> bool:

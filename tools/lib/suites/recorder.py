@@ -10,18 +10,15 @@ from pathlib import Path
 from . import growth, page, record, table
 from .inputs import Inputs
 from .output import SKIPS
-from .result import Result
+from .record import RecordError
+from .result import Result, Verdict
 from .table import TOP, Suite, Tier
-
-
-class CheckoutError(Exception):
-    """The checkout is not in the state that a record needs."""
 
 
 def git(*arguments: str) -> str:
     result = subprocess.run(["git", "-C", TOP, *arguments], capture_output=True, text=True, check=False)
     if result.returncode != 0:
-        raise CheckoutError(f"--all, --soak and --record need a clone with a commit: {result.stderr.splitlines()[0]}")
+        raise RecordError(f"--all, --soak and --record need a clone with a commit: {result.stderr.splitlines()[0]}")
     return result.stdout.strip()
 
 
@@ -32,14 +29,14 @@ def head() -> str:
 def committed_head() -> str:
     generated = [f":!{path.relative_to(TOP)}" for path in (record.RECORD, record.CI_RECORD, page.PAGE)]
     if changes := git("status", "--porcelain", "--", ".", *generated):
-        raise CheckoutError(f"--record names a commit: first commit {changes.splitlines()[0].split(maxsplit=1)[1]}")
+        raise RecordError(f"--record names a commit: first commit {changes.splitlines()[0].split(maxsplit=1)[1]}")
     return head()
 
 
 @dataclass(frozen=True)
 class Options:
-    # The committed record that is comparable with this run.
-    path: Path
+    # The committed record that is comparable with this run, if there is one.
+    path: Path | None
     # Whether this run writes to it.
     writes: bool
     # The builds that have been run in this checkout before. Their times mean nothing.
@@ -55,18 +52,19 @@ class Recorder:
         self._suites = table.load()
         self._compiler = subprocess.run(["swift", "--version"], capture_output=True, text=True, check=True).stdout
         self._inputs = Inputs(self._compiler, os.environ)
-        self._earlier = record.load(options.path)
+        self._hashes: dict[str, str] = {}
+        self._earlier = record.load(options.path) if options.path else {}
         self._local = record.load(record.LOCAL_RECORD)
         self._processor_seconds: dict[str, int] = {}
+        self._reported: set[str] = set()
 
     def has_passed(self, suite: Suite) -> bool:
-        inputs = self._inputs.hash_of(suite, self._suites)
-        return record.has_passed(suite.name, inputs, self._earlier, self._local, needs_shared=self._options.writes)
+        return record.has_passed(suite.name, self._hash_of(suite), self._earlier, self._local, needs_shared=self._options.writes)
 
     def add(self, result: Result) -> None:
         name, options = result.suite.name, self._options
         if options.writes and committed_head() != self._commit:
-            raise CheckoutError(
+            raise RecordError(
                 f"{name} is not recorded: the checkout has moved from {self._commit[:8]} during the run"
             )
         is_timed = name not in options.incremental
@@ -77,27 +75,41 @@ class Recorder:
             commit=self._commit[:8],
             date=datetime.datetime.now(datetime.UTC).date().isoformat(),
             processor=growth.processor_name() if is_timed else "",
-            inputs=self._inputs_of(result),
+            inputs=self._inputs_of(result) if options.path == record.RECORD else "",
         )
         # Another tools/test may be running.
         with (TOP / ".build/record.lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            # A run of CI has other flags and fewer tests, so it says nothing about the soak.
-            paths = [record.LOCAL_RECORD] * (options.path == record.RECORD) + [options.path] * options.writes
-            for path in paths:
+            for path in self._records_for(result):
                 entries = record.load(path)
                 entries[name] = entries.get(name, record.Entry()).after(result, run)
                 record.save(entries, path)
                 if path == record.RECORD:
                     page.PAGE.write_text(page.text(entries, self._suites))
 
-    def doubled(self) -> list[str]:
-        return list(growth.doubled(self._processor_seconds, self._earlier, growth.processor_name()))
+    def newly_doubled(self) -> list[str]:
+        """A line for each suite that has doubled, once."""
+        lines = growth.doubled(self._processor_seconds, self._earlier, growth.processor_name())
+        new = [line for name, line in lines.items() if name not in self._reported]
+        self._reported.update(lines)
+        return new
+
+    def _records_for(self, result: Result) -> list[Path]:
+        """A pass in the checked build cannot replace one of the soak. A failure there makes the soak repeat the suite."""
+        path = self._options.path
+        local = [record.LOCAL_RECORD] if path == record.RECORD or result.verdict == Verdict.FAILED else []
+        return [*local, path] if path and self._options.writes else local
+
+    def _hash_of(self, suite: Suite) -> str:
+        """As at the first call. For a soak, that is before any suite starts."""
+        if suite.name not in self._hashes:
+            self._hashes[suite.name] = self._inputs.hash_of(suite, self._suites)
+        return self._hashes[suite.name]
 
     def _inputs_of(self, result: Result) -> str:
         """Empty if tests were skipped without a reason, or if an input has changed during the run."""
         suite = result.suite
         if suite.tier == Tier.BUILD or result.output.unlisted_skips(suite.name, SKIPS.read_text()):
             return ""
-        before = self._inputs.hash_of(suite, self._suites)
-        return before if Inputs(self._compiler, os.environ).hash_of(suite, self._suites) == before else ""
+        is_untouched = self._inputs.is_untouched(suite, Inputs(self._compiler, os.environ))
+        return self._hash_of(suite) if is_untouched else ""

@@ -19,7 +19,7 @@ class Verdict(StrEnum):
 @dataclass(frozen=True)
 class Times:
     seconds: int = 0
-    # Of all its processes, in user and kernel mode.
+    # In user and kernel mode. Only orphans that have left its process group are missing.
     processor_seconds: int = 0
 
     def __str__(self) -> str:
