@@ -59,14 +59,14 @@ class Recorder:
         self._reported: set[str] = set()
 
     def has_passed(self, suite: Suite) -> bool:
-        return record.has_passed(suite.name, self._hash_of(suite), self._earlier, self._local, needs_shared=self._options.writes)
+        return record.has_passed(
+            suite.name, self._hash_of(suite), self._earlier, self._local, needs_shared=self._options.writes
+        )
 
     def add(self, result: Result) -> None:
         name, options = result.suite.name, self._options
         if options.writes and committed_head() != self._commit:
-            raise RecordError(
-                f"{name} is not recorded: the checkout has moved from {self._commit[:8]} during the run"
-            )
+            raise RecordError(f"{name} is not recorded: the checkout has moved from {self._commit[:8]} during the run")
         is_timed = name not in options.incremental
         if is_timed and not result.reason:
             self._processor_seconds[name] = result.times.processor_seconds
@@ -95,7 +95,7 @@ class Recorder:
         return new
 
     def _records_for(self, result: Result) -> list[Path]:
-        """A pass in the checked build cannot replace one of the soak. A failure there makes the soak repeat the suite."""
+        """A pass in the checked build does not count for the soak, but a failure does."""
         path = self._options.path
         local = [record.LOCAL_RECORD] if path == record.RECORD or result.verdict == Verdict.FAILED else []
         return [*local, path] if path and self._options.writes else local
