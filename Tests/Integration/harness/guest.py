@@ -14,7 +14,7 @@ from .processes import CommandError, wait_until
 # Seconds after which a guest counts as hanging.
 GUEST_TIMEOUT = 1200
 BOOT_TIMEOUT = 90
-# Under emulation, the kernel's tests of its ciphers and its defences against speculation take half of a boot.
+# An emulated guest needs neither the kernel's tests of its ciphers nor its defences against speculation.
 KERNEL_PARAMETERS = "console=ttyS0 panic=-1 quiet mitigations=off cryptomgr.notests"
 
 
