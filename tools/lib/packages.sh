@@ -7,7 +7,7 @@ as_root() {
 
 installed() { [[ $(dpkg-query -W -f='${Status}' "$1" 2>/dev/null) == 'install ok installed' ]]; }
 
-# The package lists are refreshed only when an installation fails without that.
+# If an installation fails, it completes one that was interrupted, refreshes the package lists, and tries again.
 need_packages() {
   local package missing=() log lock
   for package in "$@"; do installed "$package" || missing+=("$package"); done
@@ -18,6 +18,7 @@ need_packages() {
   flock "$lock"
   log=$(mktemp)
   if ! apt_install "${missing[@]}" >"$log" 2>&1; then
+    as_root env DEBIAN_FRONTEND=noninteractive dpkg --configure --pending >"$log" 2>&1 || true
     if ! { as_root apt-get update && apt_install "${missing[@]}"; } >"$log" 2>&1; then
       tail -n 15 "$log" >&2
       rm -f "$log"
