@@ -16,7 +16,8 @@ final class LoopActivity: @unchecked Sendable {
     let number: Int
     let loop: any EventLoop
     private let use: GatewayActivity
-    private var exports: [ObjectIdentifier: ImageExport] = [:]
+    private var entries: [ObjectIdentifier: (order: Int, export: ImageExport)] = [:]
+    private var changes = 0
     /// The counters at the last sample, and its time.
     private var lastSample: (statistics: [ObjectIdentifier: ImageStatistics], work: UInt64, time: NIODeadline)
     private var lastLoads: [GatewayReport.Load] = []
@@ -31,22 +32,26 @@ final class LoopActivity: @unchecked Sendable {
         lastSample = ([:], 0, .now())
     }
 
+    /// In an order that does not depend on addresses in memory.
+    private var exports: [ImageExport] { entries.values.sorted { $0.order < $1.order }.map(\.export) }
+
     /// The clients of an export have changed.
     func clientsDidChange(_ export: ImageExport) {
-        exports[ObjectIdentifier(export)] = export.clients.isEmpty ? nil : export
+        changes += 1
+        entries[ObjectIdentifier(export)] = export.clients.isEmpty ? nil : (changes, export)
         use.notifyChange()
     }
 
-    func liftRateLimits() { for export in Array(exports.values) { export.limits.lift() } }
+    func liftRateLimits() { for export in exports { export.limits.lift() } }
 
     /// The statistics of the images that are in use.
     var statistics: [(spec: ImageSpec, statistics: ImageStatistics)] {
-        exports.values.map { ($0.spec, $0.image.statistics) }
+        exports.map { ($0.spec, $0.image.statistics) }
     }
 
     /// The request that has waited longest, and what it waits for.
     var longestWait: (seconds: UInt64, reason: String)? {
-        let waits = exports.values.compactMap { export in export.image.longestWait.map { (export.spec, $0) } }
+        let waits = exports.compactMap { export in export.image.longestWait.map { (export.spec, $0) } }
         guard let (spec, wait) = waits.max(by: { $0.1.nanoseconds < $1.1.nanoseconds }) else { return nil }
         let reason =
             switch wait.cause {
@@ -60,7 +65,7 @@ final class LoopActivity: @unchecked Sendable {
     }
 
     func sample() -> Report {
-        let (now, images) = (NIODeadline.now(), Dictionary(grouping: exports.values, by: \.spec))
+        let (now, images) = (NIODeadline.now(), Dictionary(grouping: exports, by: \.spec))
         let seconds = Double((now - lastSample.time).nanoseconds) / 1e9
         if seconds >= Self.minSampleSeconds {
             let work = nacre_busy_nanoseconds()
@@ -76,7 +81,7 @@ final class LoopActivity: @unchecked Sendable {
                     slowest: sessions.compactMap(\.image.slowestRequest).max { $0.total < $1.total })
             }
             busy = Int(Double(work - lastSample.work) / seconds / 1e7)
-            lastSample = (exports.mapValues(\.image.statistics), work, now)
+            lastSample = (entries.mapValues(\.export.image.statistics), work, now)
         }
         return Report(
             exports: images.map { .init(image: $0.description, clients: $1.flatMap(\.clients).sorted()) },
@@ -84,6 +89,6 @@ final class LoopActivity: @unchecked Sendable {
     }
 
     private func incidents(_ isConcerned: (ImageExport) -> Bool) -> [GatewayReport.Incident] {
-        exports.values.filter(isConcerned).map { .init(image: $0.spec.description, text: $0.clients.first ?? "") }
+        exports.filter(isConcerned).map { .init(image: $0.spec.description, text: $0.clients.first ?? "") }
     }
 }

@@ -41,7 +41,8 @@ extension NBDServer where Directory: ResumableDirectory {
         let pause = ContinuousClock.now
         var handed = HandedState(deadline: deadline.uptimeNanoseconds)
         handed.listeners = (try? await loop.submit { state.value.detachListeners() }.get()) ?? []
-        var exports: [ObjectIdentifier: (disk: Directory.Disk, all: [HandedState.Connection<PausedTransmission>])] = [:]
+        var exports: [(disk: Directory.Disk, all: [HandedState.Connection<PausedTransmission>])] = []
+        var indices: [ObjectIdentifier: Int] = [:]
         var (busyPeers, isFirstPass) = ([String](), true)
         repeat {
             busyPeers = []
@@ -51,7 +52,10 @@ extension NBDServer where Directory: ResumableDirectory {
                 switch result {
                 case .handshake(let connection): handed.handshakes.append(connection)
                 case .transmission(let connection, let disk):
-                    exports[ObjectIdentifier(disk), default: (disk, [])].all.append(connection)
+                    let index = indices[ObjectIdentifier(disk)] ?? exports.count
+                    indices[ObjectIdentifier(disk)] = index
+                    if index == exports.count { exports.append((disk, [])) }
+                    exports[index].all.append(connection)
                 case .notYet(let peer): busyPeers.append(peer)
                 }
             }
@@ -59,7 +63,7 @@ extension NBDServer where Directory: ResumableDirectory {
             isFirstPass = false
         } while busyPeers.isEmpty ? false : await mayWait(until: pause + bound)
         for peer in busyPeers { parts.reportFailedHandover(of: peer, "its requests have not ended in time") }
-        for (disk, connections) in exports.values {
+        for (disk, connections) in exports {
             if let state = await directory.handoverState(of: disk) {
                 handed.exports.append(.init(state: state, connections: connections))
             } else {

@@ -10,7 +10,7 @@ final class ServerParts<Directory: ExportDirectory>: Sendable {
     }
 
     private struct Parts {
-        var all: [ObjectIdentifier: Part] = [:]
+        var all: [Part] = []
         var isStopping = false
     }
 
@@ -35,24 +35,24 @@ final class ServerParts<Directory: ExportDirectory>: Sendable {
     /// the loop has no part.
     func part(on loop: any EventLoop) -> Part? {
         parts.withLock { parts in
-            if let known = parts.all[ObjectIdentifier(loop)] { return known }
+            if let known = parts.all.first(where: { $0.loop === loop }) { return known }
             guard !parts.isStopping else { return nil }
             let part = Part(loop: loop, state: NIOLoopBound(ServerState(self, on: loop), eventLoop: loop))
-            parts.all[ObjectIdentifier(loop)] = part
+            parts.all.append(part)
             return part
         }
     }
 
-    var all: [Part] { parts.withLock { Array($0.all.values) } }
+    var all: [Part] { parts.withLock { $0.all } }
 
     /// Prevents new parts from starting, and returns the existing ones.
     func stop() -> [Part] {
         parts.withLock { parts in
             parts.isStopping = true
-            return Array(parts.all.values)
+            return parts.all
         }
     }
 
     /// Drops the parts once all have stopped.
-    func removeAllParts() { parts.withLock { $0.all = [:] } }
+    func removeAllParts() { parts.withLock { $0.all = [] } }
 }

@@ -55,6 +55,10 @@ final class ServerState<Directory: ExportDirectory> {
         }
     }
 
+    private var orderedConnections: [ConnectionHandler<Directory>] {
+        connections.values.sorted { $0.connection.rawValue < $1.connection.rawValue }
+    }
+
     private func nextConnection() -> ConnectionID {
         lastConnection += 1
         return ConnectionID(lastConnection)
@@ -145,9 +149,9 @@ final class ServerState<Directory: ExportDirectory> {
             listener.channel.close(promise: nil)
         }
         listeners = []
-        for handler in connections.values { handler.stop() }
+        for handler in orderedConnections { handler.stop() }
         let cutOff = loop.assumeIsolated().scheduleTask(in: bound) { [self] in
-            for handler in connections.values { handler.closeImmediately() }
+            for handler in orderedConnections { handler.closeImmediately() }
             finishStopping()
         }
         promise.futureResult.assumeIsolated().whenComplete { _ in cutOff.cancel() }
@@ -181,7 +185,7 @@ final class ServerState<Directory: ExportDirectory> {
 
     func detachConnections(repeating unanswered: (Directory.Disk) -> [UnansweredChange]?) -> [Detachment<
         Directory.Disk
-    >] { Array(connections.values).compactMap { $0.detach(repeating: unanswered) } }
+    >] { orderedConnections.compactMap { $0.detach(repeating: unanswered) } }
 
     func adopt(_ handshake: HandedState.Connection<PausedNegotiation>) {
         parts.resources.served.wrappingAdd(1, ordering: .relaxed)

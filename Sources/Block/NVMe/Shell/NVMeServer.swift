@@ -9,8 +9,9 @@ import Wire
 /// A connection begins on the server's event loop. With its Connect command, it moves to the loop of its export.
 package final class NVMeServer: Sendable {
     private struct State {
-        /// Listeners and connections.
-        var channels: [ObjectIdentifier: any Channel] = [:]
+        /// Listeners and connections, by their order.
+        var channels: [UInt64: any Channel] = [:]
+        var lastChannel: UInt64 = 0
         var controllers: [ControllerShell.Key: ControllerShell] = [:]
         var lastConnection: UInt64 = 0
         var isStopping = false
@@ -62,7 +63,7 @@ package final class NVMeServer: Sendable {
     package func stop(within bound: Duration) async {
         let channels = state.withLock { state in
             state.isStopping = true
-            return Array(state.channels.values)
+            return state.channels.sorted { $0.key < $1.key }.map(\.value)
         }
         for channel in channels { try? await channel.close().get() }
         let end = ContinuousClock.now + bound
@@ -89,10 +90,10 @@ package final class NVMeServer: Sendable {
 
     /// Closes the channel when the server stops, or now if it has stopped.
     func track(_ channel: any Channel) {
-        let key = ObjectIdentifier(channel)
-        let isStopping = state.withLock { state in
-            state.channels[key] = channel
-            return state.isStopping
+        let (key, isStopping) = state.withLock { state in
+            state.lastChannel += 1
+            state.channels[state.lastChannel] = channel
+            return (state.lastChannel, state.isStopping)
         }
         channel.closeFuture.whenComplete { _ in self.state.withLock { $0.channels[key] = nil } }
         if isStopping { channel.eventLoop.execute { channel.close(promise: nil) } }

@@ -78,10 +78,10 @@ extension MonitorCore {
 
     func watchMetadataServers() {
         let now = process.nowMilliseconds, fileSystems = metadataRelay.fileSystems
-        for (instance, waiting) in metadataRelay.beacons where waiting.deadline <= now {
+        for instance in metadataRelay.beacons.filter({ $1.deadline <= now }).keys.sorted() {
             replyToBeacon(of: instance, always: true)
         }
-        for (id, waiting) in metadataRelay.commands where waiting.deadline <= now {
+        for (id, waiting) in metadataRelay.commands.filter({ $1.deadline <= now }).sorted(by: { $0.key < $1.key }) {
             metadataRelay.commands[id] = nil
             respond(waiting, errno: ETIMEDOUT, "no metadata server has answered: see `nacre fs status`")
         }

@@ -185,7 +185,7 @@ extension MonitorCore {
         failureDetector.recordAlive(incarnation, now: process.nowMilliseconds)
         watch.record(statistics, now: process.nowMilliseconds)
         if statistics.groups.contains(where: { $0.state.contains(.premerge) }) { continueMerging() }
-        for pool in Set(statistics.groups.filter { !$0.trimmed.isEmpty }.map(\.group.pool)) {
+        for pool in Set(statistics.groups.filter { !$0.trimmed.isEmpty }.map(\.group.pool)).sorted() {
             removeTrimmedSnapshots(pool)
         }
         guard let machine = statistics.machine else { return }

@@ -7,10 +7,15 @@ import Wire
 /// Heartbeats are small, and use an old connection of one network. So each round opens new connections to one more OSD,
 /// and exchanges a small and then a large message on each. An address that fails is tried again in every round.
 package struct LinkProbes {
-    package struct Target: Hashable {
+    package struct Target: Hashable, Comparable {
         package var osd: OSDID
         package var endpoint: Endpoint
         package var isOnClusterNetwork: Bool
+
+        /// One map has only one address for an OSD and a network.
+        package static func < (left: Target, right: Target) -> Bool {
+            left.osd == right.osd ? !left.isOnClusterNetwork && right.isOnClusterNetwork : left.osd < right.osd
+        }
     }
 
     /// The duration of a round, and so the timeout of a probe.
@@ -31,7 +36,7 @@ package struct LinkProbes {
     package func owns(_ session: SessionID) -> Bool { running[session] != nil }
 
     package var faults: [LinkFault] {
-        failures.filter { $0.value.count >= Self.failuresOfFault }.map {
+        failures.filter { $0.value.count >= Self.failuresOfFault }.sorted { $0.key < $1.key }.map {
             LinkFault(osd: $0.osd, isOnClusterNetwork: $0.isOnClusterNetwork, passesSmallPackets: $1.passesSmallPackets)
         }
     }
@@ -39,7 +44,7 @@ package struct LinkProbes {
     /// Begins a round. Returns the sessions to close, whose probes have failed, and the addresses to probe.
     package mutating func startNextRound(in map: OSDMap) -> (expired: [SessionID], targets: [Target]) {
         let expired = running.keys.sorted()
-        for (target, hasAnswered) in running.values
+        for (target, hasAnswered) in expired.compactMap({ running[$0] })
         where failures[target] != nil || failures.count < MonitorLimits.slowPeers {
             failures[target] = ((failures[target]?.count ?? 0) + 1, hasAnswered)
         }
@@ -50,7 +55,7 @@ package struct LinkProbes {
         guard !peers.isEmpty else { return (expired, []) }
         round += 1
         let next = peers[(round + Int(own.rawValue)) % peers.count]
-        return (expired, next + failures.keys.filter { !next.contains($0) })
+        return (expired, next + failures.keys.sorted().filter { !next.contains($0) })
     }
 
     /// The addresses of each running OSD of another host.
@@ -71,5 +76,14 @@ package struct LinkProbes {
         guard let probe = running.removeValue(forKey: session) else { return false }
         if probe.hasAnswered { failures[probe.target] = nil } else { running[session] = (probe.target, true) }
         return !probe.hasAnswered
+    }
+}
+
+extension Heartbeat {
+    /// A probe that is padded to this size, or its answer.
+    package static func probe(bytes: UInt16, isReply: Bool) -> Heartbeat {
+        var probe = Heartbeat(isReply: isReply, stamp: 0, epoch: .none, lease: 0)
+        probe.probeBytes = bytes
+        return probe
     }
 }

@@ -31,8 +31,6 @@ extension OSDShell {
     }
 
     private func sendProbe(bytes: UInt16, isReply: Bool, on session: SessionID) {
-        var probe = Heartbeat(isReply: isReply, stamp: 0, epoch: .none, lease: 0)
-        probe.probeBytes = bytes
-        messenger.send(.heartbeat(probe), to: session)
+        messenger.send(.heartbeat(.probe(bytes: bytes, isReply: isReply)), to: session)
     }
 }
