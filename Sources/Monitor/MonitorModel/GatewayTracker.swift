@@ -27,6 +27,7 @@ package struct GatewayTracker {
     private let leaderSince: UInt64
 
     /// Gateways report every 5 s, those of earlier releases every 15 s.
+    private static let longestPeriodMilliseconds: UInt64 = 15_000
     private static let silenceTimeoutMilliseconds: UInt64 = 50_000
     private static let checkIntervalMilliseconds: UInt64 = 1000
 
@@ -59,9 +60,10 @@ package struct GatewayTracker {
 
     /// Records that a session's connection has broken, or that the session has ended.
     package mutating func lost(_ session: SessionID) {
-        guard let name = namesBySession[session], seen[name]?.isConnected == true else { return }
+        guard let name = namesBySession[session], let one = seen[name], one.isConnected else { return }
         seen[name]?.isConnected = false
-        seen[name]?.lastHeard = now
+        // A stalled gateway loses its session long after its last report, and must not get its grace again.
+        if now - one.lastHeard <= Self.longestPeriodMilliseconds { seen[name]?.lastHeard = now }
     }
 
     /// Records that a gateway has received a new key in its session.

@@ -109,6 +109,15 @@ import Wire
         #expect(try status(world).health.checks["GATEWAY_DOWN"] != nil)
     }
 
+    @Test func stalledGatewayGetsItsGraceOnce() throws {
+        let world = try World()
+        let session = try sendReport(report(), world)
+        world.advance(45_000)
+        world.core.sessionClosed(session)
+        world.advance(20_000)
+        #expect(try status(world).health.checks["GATEWAY_DOWN"] != nil)
+    }
+
     @Test func newLeaderRestartsGracePeriod() throws {
         let world = try World()
         for name in ["opal", "pearl", "ruby"] { try sendReport(report(name), world) }
