@@ -2,7 +2,6 @@ import ClusterMap
 import CommandSupport
 import Glibc
 import MonitorCommands
-import NIOPosix
 import Protocol
 import RADOS
 import RBD
@@ -283,29 +282,17 @@ struct PGActions: Sendable {
 
     /// Sends a command to the PG's primary, and returns the reply. Throws ETIMEDOUT if there is none.
     private func send(_ pg: PG, _ command: PGCommand) async throws(CommandError) -> Bytes {
-        let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let first = loop.makePromise(of: Bytes.self)
-        let limit = loop.scheduleTask(in: .seconds(Self.answerSeconds)) {
-            first.fail(
-                CommandError(
-                    errno: ETIMEDOUT,
-                    "osd.\(pg.primary), the primary of pg \(pg.id), does not answer: see `nacre health detail`"))
-        }
-        defer { limit.cancel() }
-        let cluster = connection.cluster
-        Task {
-            do {
-                let pool = try await cluster.pool(named: pg.pool)
-                first.succeed(try await pool.administer(command, group: pg.id.seed))
-            } catch {
-                first.fail(error)
-            }
-        }
         do {
-            return try await first.futureResult.get()
+            let reply = try await withTimeout(.seconds(Self.answerSeconds), then: .abandon) { [connection] in
+                try await connection.cluster.pool(named: pg.pool).administer(command, group: pg.id.seed)
+            }
+            if let reply { return reply }
         } catch {
             throw CommandError(error)
         }
+        throw CommandError(
+            errno: ETIMEDOUT,
+            "osd.\(pg.primary), the primary of pg \(pg.id), does not answer: see `nacre health detail`")
     }
 
     private func invalidReplyError(_ pg: PG, _ error: WireError) -> CommandError {
