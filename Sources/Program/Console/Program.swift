@@ -74,6 +74,15 @@ package enum Program {
         if let last { throw last }
     }
 
+    /// The root of all commands.
+    package static let root: any ParsableCommand.Type = NacreCommand.self
+
+    /// Runs one command of `nacre`, and returns its error.
+    package static func run(_ arguments: [String]) async -> CommandError? {
+        do { try await run(arguments, of: nil) } catch { return commandError(error) }
+        return nil
+    }
+
     private static func run(_ typed: [String], of path: String?) async throws {
         var arguments = typed
         let program = Invocation.current.program

@@ -26,11 +26,11 @@ package struct RunningDaemon: Sendable {
     /// Its metrics for Prometheus.
     let metrics: MetricsSource?
     /// Stops it cleanly.
-    let stop: @Sendable () async -> Void
+    package let stop: @Sendable () async -> Void
     /// Set for a gateway whose connections can outlive it. `stop` must follow.
-    var handOver: HandOver?
+    package var handOver: HandOver?
 
-    typealias HandOver = @Sendable (_ deadline: NIODeadline) async -> HandedState
+    package typealias HandOver = @Sendable (_ deadline: NIODeadline) async -> HandedState
 
     package init(
         ready: String?, failed: @escaping @Sendable () async -> CommandError?,

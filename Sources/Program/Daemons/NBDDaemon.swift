@@ -22,7 +22,7 @@ package struct NBDConfiguration: Sendable {
     /// Sockets that are already listening.
     package var sockets: [InheritedSocket] = []
     /// The previous run of the gateway, if it has left connections.
-    package var predecessor: Predecessor?
+    package var predecessor: (any ConnectionSource)?
     /// Exports that virtual machines on this host use through shared memory, each with its own socket.
     package var machines: [(path: String, export: String)] = []
     /// The serial numbers of these disks in their guests, by the paths of the sockets. The default is the end of the export's name.
@@ -224,14 +224,18 @@ extension RunningDaemon {
         let logger = DaemonLog.logger("nbd")
         try configuration.requireSafeAddresses(logger)
         let store = try configuration.openVhostUserStore(logger)
-        let cluster = try await connect(to: monitors, key, logger)
+        let cluster = try await withLastingLoop { loop throws(CommandError) in
+            try await connect(to: monitors, key, logger, on: loop)
+        }
         connected(cluster)
         let polling = configuration.polling
         polling.enable(on: cluster.loop)
         let loops = GatewayLoops(cluster, atMost: configuration.loops) {
-            let another = try await Cluster.connect(
-                monitors: monitors, name: ClientName.own("nbd"), key: key.entry, keyAgain: key.again,
-                timeout: connectTimeout, logger: logger)
+            let another = try await withLastingLoop { loop in
+                try await Cluster.connect(
+                    monitors: monitors, name: ClientName.own("nbd"), key: key.entry, keyAgain: key.again,
+                    timeout: connectTimeout, on: loop, logger: logger)
+            }
             polling.enable(on: another.loop)
             return another
         }
@@ -284,11 +288,25 @@ extension RunningDaemon {
         return daemon
     }
 
+    /// Gives a connection an event loop that runs until the process exits. The tasks of a client's session may outlast the
+    /// gateway's shutdown, and a stopped loop would never complete their promises.
+    private static func withLastingLoop<Failure>(
+        _ connect: (any EventLoop) async throws(Failure) -> Cluster
+    ) async throws(Failure) -> Cluster {
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        do {
+            return try await connect(group.next())
+        } catch {
+            try? await group.shutdownGracefully()
+            throw error
+        }
+    }
+
     /// Connects to the cluster. A missing quorum has the same timeout as unreachable monitors, because hosts boot at
     /// different speeds after a power cut.
     static func connect(
         to monitors: [Endpoint], _ key: KeySource, _ logger: Logger, as kind: String = "nbd",
-        timeout: Duration? = .seconds(30)
+        timeout: Duration? = .seconds(30), on loop: (any EventLoop)? = nil
     ) async throws(CommandError) -> Cluster {
         let name = ClientName.own(kind)
         CrashReporter.setMonitors(monitors) { key.again?() ?? key.entry }
@@ -296,7 +314,7 @@ extension RunningDaemon {
         while true {
             do throws(RADOSError) {
                 return try await Cluster.connect(
-                    monitors: monitors, name: name, key: key.entry, keyAgain: key.again, logger: logger)
+                    monitors: monitors, name: name, key: key.entry, keyAgain: key.again, on: loop, logger: logger)
             } catch {
                 guard error.errno == ETIMEDOUT, !poller.isExpired else { throw key.failure(error) }
                 logger.warning("waits for monitors: \(error)")

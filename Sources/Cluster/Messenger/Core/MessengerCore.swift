@@ -112,7 +112,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
 
     /// The handshake for a stream that this side opened; nil if frames begin at once. `isLocal`: the peer's address
     /// belongs to this host. `isSameHost`: the stream cannot leave this host.
-    func makeHandshake(ofDialed id: ConnectionID, isLocal: Bool, isSameHost: Bool) throws(Interruption)
+    package func makeHandshake(ofDialed id: ConnectionID, isLocal: Bool, isSameHost: Bool) throws(Interruption)
         -> AuthHandshake?
     {
         guard let link = connections[id.key]?.link, case .initiator(let endpoint, let expected) = link.role else {

@@ -299,7 +299,7 @@ extension MonitorShell: MessengerHandler {
 
 extension MonitorPeer {
     /// The peer of a messenger's session.
-    init(_ peer: PeerIdentity) {
+    package init(_ peer: PeerIdentity) {
         let role: Role =
             switch peer.entity {
             case .monitor: .monitor

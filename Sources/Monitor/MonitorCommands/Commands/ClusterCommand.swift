@@ -82,7 +82,7 @@ package struct CommandEntry: Sendable {
     }
 
     /// Whether the command changes the cluster's state.
-    var changes: Bool { if case .change = function { true } else { false } }
+    package var changes: Bool { if case .change = function { true } else { false } }
 
     /// The command's words, and those of each alias.
     var spellings: [String] { [words] + aliases.map { group.isEmpty ? $0 : "\(group) \($0)" } }

@@ -370,7 +370,7 @@ extension DaemonSettings {
 
 extension PeerIdentity {
     /// The peer's source addresses. A local socket has no IP address, and counts as the loopback interface.
-    fileprivate var numericAddresses: [NumericAddress] {
+    package var numericAddresses: [NumericAddress] {
         guard let endpoint = Endpoint(address) else { return NumericAddress.loopback }
         return NumericAddress(endpoint.host).map { [$0] } ?? []
     }

@@ -6,8 +6,14 @@ import NBD
 import Synchronization
 import Wire
 
+/// What has the connections of a gateway's previous run.
+package protocol ConnectionSource: Sendable {
+    /// Fetches the connections. Only the first call can succeed.
+    func takeConnections(_ logger: Logger) async -> HandedState?
+}
+
 /// The previous run of this gateway, if it has left connections with a `ConnectionKeeper`.
-package final class Predecessor: Sendable {
+package final class Predecessor: ConnectionSource {
     /// After an exec, this variable has the link's descriptor and the keeper's process id.
     static let variable = "NACRE_HANDOVER"
 
@@ -26,8 +32,7 @@ package final class Predecessor: Sendable {
         link = Mutex(found)
     }
 
-    /// Fetches the connections. Only the first call can succeed.
-    func takeConnections(_ logger: Logger) async -> HandedState? {
+    package func takeConnections(_ logger: Logger) async -> HandedState? {
         guard let link = link.withLock({ $0.take() }) else { return nil }
         defer { link.close() }
         let parcel = await runBlocking { () -> HandoverLink.Parcel? in
