@@ -47,6 +47,10 @@ def test_file_is_an_input_of_the_suites_that_may_read_it(inputs, file, readers):
     assert file in inputs.files_of(NAMED["integration"])
 
 
+def test_script_of_a_suite_is_its_input(inputs):
+    assert "Tests/System/worlds" in inputs.files_of(NAMED["plans"])
+
+
 def test_hash_follows_contents_compiler_and_settings(tmp_path):
     def hashed(compiler="swift", **environment):
         return Inputs(compiler, environment, tmp_path).hash_of(NAMED["blktests"], SUITES)

@@ -23,7 +23,7 @@ FOREIGN_SOURCES = re.compile(r"\w+_SOURCE|PJDFSTEST|XFSTESTS|GO_CEPH|CSI_PROGRAM
 
 RUNNER = re.compile(r"tools/suites|tools/lib/(run_suites\.py|suites/\w+\.py)|Tests/Tools/.*")
 SWIFT_TESTS = re.compile(r"(Tests/\w+/\w+Tests|Tests/Support|Benchmarks)/.*\.(swift|c|h)")
-SIMULATOR = re.compile(r"Tests/Simulation/(Simulation|simulate)/.*")
+SIMULATOR = re.compile(r"Tests/Simulation/(?!store-crash-test/|\w+Tests/).*")
 PYTEST_FILE = re.compile(r"Tests/Integration/(\w+/test_\w+\.py)")
 FOREIGN_RUNNER = re.compile(r"Tests/Conformance/(lib/)?[^/]+")
 REAL_CLUSTERS = re.compile(r"(Tests/(Integration|Conformance)|Tests/System/\w[\w.]*|tools/releases|packaging)/.*")
@@ -88,6 +88,8 @@ class Inputs:
             return True
         # The tests of the manual look for every file that it names.
         if suite.name in ("integration", "timers"):
+            return True
+        if name in suite.command.split():
             return True
         if RUNNER.fullmatch(name):
             return False

@@ -39,7 +39,7 @@ final class HealthRule {
         if let query {
             guard let reply = cluster.administrator.takeReply(query.number) else { return failures = [] }
             self.query = nil
-            guard (try? HealthReport(json: reply.output))?.status == .ok else { return failures = [] }
+            guard (try? HealthReport(json: reply.output))?.isSilent == true else { return failures = [] }
             if let reason = overdue(at: query.time) { violations.append("health is OK, although \(reason)") }
         }
         if violations.isEmpty, !failures.isEmpty || overdue(at: cluster.events.now) != nil {
@@ -59,4 +59,9 @@ final class HealthRule {
         }
         return nil
     }
+}
+
+extension HealthReport {
+    /// True if it is OK, and not because somebody has muted a check.
+    package var isSilent: Bool { status == .ok && mutes?.isEmpty != false }
 }

@@ -15,8 +15,10 @@ final class SimulatedAdministrator: MonitorClientEnvironment, NetworkProcess {
     init(cluster: SimulatedCluster) {
         self.cluster = cluster
         identity = Identity(cluster: cluster.id, entity: .client("admin"), incarnation: 1)
-        messenger = SimulatedMessenger(identity, of: self, in: cluster.network)
-        monitor = MonitorClient(monitors: cluster.monitorEndpoints(), cluster: cluster.id, environment: self)
+        let authenticator = cluster.authenticator(with: ClusterKeys.key(of: .administrator))
+        messenger = SimulatedMessenger(identity, authenticator: authenticator, of: self, in: cluster.network)
+        monitor = MonitorClient(
+            monitors: cluster.monitorEndpoints(), cluster: cluster.id, authenticator: authenticator, environment: self)
         monitor.start()
     }
 

@@ -72,10 +72,12 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         mostRequests = isReader ? .max : 4
         identity = Identity(cluster: cluster.id, entity: .client(name), incarnation: incarnation)
         reports = GatewayReports(name: name)
-        messenger = SimulatedMessenger(identity, of: self, in: cluster.network)
+        let authenticator = cluster.authenticator(with: ClusterKeys.key(of: .administrator))
+        messenger = SimulatedMessenger(identity, authenticator: authenticator, of: self, in: cluster.network)
         objecter = Objecter(client: incarnation, environment: self)
         if isOfCeph { ceph = CephObjecter(of: self, in: cluster) }
-        monitor = MonitorClient(monitors: cluster.monitorEndpoints(), cluster: cluster.id, environment: self)
+        monitor = MonitorClient(
+            monitors: cluster.monitorEndpoints(), cluster: cluster.id, authenticator: authenticator, environment: self)
         monitor.start()
         if hasWorkload { work() }
         if isGateway, !cluster.options.omitsGatewayReports { sendReports() }

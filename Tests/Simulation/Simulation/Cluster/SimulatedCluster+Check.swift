@@ -16,7 +16,7 @@ extension SimulatedCluster {
     public func check() throws -> [String] {
         defer { events.clear() }
         CompressionScenario(self)?.begin()
-        return try (options.runsFull ? checkFullCluster() : checkRandomFaults()).map { "seed \(seed): \($0)" }
+        return try options.runsFull ? checkFullCluster() : checkRandomFaults()
     }
 
     private func checkRandomFaults() throws -> [String] {

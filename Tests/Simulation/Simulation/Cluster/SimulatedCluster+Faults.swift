@@ -24,32 +24,32 @@ extension SimulatedCluster {
         if options.seeksStaleReads, mayTakeCopies, Int.random(in: 0..<100, using: &random) < 60 {
             return provokeStaleReads()
         }
-        switch Int.random(in: 0..<100, using: &random) {
-        case 0..<20 where mayTakeCopies: killRunning(anyOSD())
-        case 20..<25 where mayTakeCopies: cutPower()
-        case 25..<31: breakMonitors()
-        case 31..<36 where mayTakeCopies && !options.seeksStaleReads: injectHostFault()
-        case 31..<45: breakConnection()
-        case 45..<50:
+        switch RandomFault.draw(from: RandomFault.usualMix, omitting: options.omittedFaults, using: &random) {
+        case .killedOSD where mayTakeCopies: killRunning(anyOSD())
+        case .powerCut where mayTakeCopies: cutPower()
+        case .monitors: breakMonitors()
+        case .host where mayTakeCopies && !options.seeksStaleReads: injectHostFault()
+        case .host, .connection: breakConnection()
+        case .damagedMessage:
             if network.corruptRandomMessage() { count("message damaged") }
-        case 50..<59 where mayTakeCopies: partition()
-        case 59..<67 where mayTakeCopies: changeWeight()
-        case 67..<71:
+        case .partition where mayTakeCopies: partition()
+        case .weights where mayTakeCopies: changeWeight()
+        case .killedClient:
             count("client killed")
             let index = Int.random(in: 0..<clients.count, using: &random)
             clients[index]?.kill()
             clients[index] = nil
-        case 71..<74: try fillDisk()
-        case 74..<77: try replaceDisk()
-        case 77..<79: try addOSD()
-        case 79..<81: try removeOSD()
-        case 81..<86: try changePGCount()
-        case 86..<88: try injectBitRot()
-        case 88..<90 where mayTakeCopies && !options.seeksStaleReads: stopCleanly(anyOSD())
-        case 90..<92 where mayTakeCopies && !options.seeksStaleReads: try restartAround()
-        case 92..<94 where mayTakeCopies: try renameHost()
-        case 94..<97 where mayTakeCopies && !options.seeksStaleReads: try rollBackDisk()
-        case 97 where !options.seeksStaleReads && !options.ignoresFlushes: try injectSickness()
+        case .fullDisk: try fillDisk()
+        case .replacedDisk: try replaceDisk()
+        case .addedOSD: try addOSD()
+        case .removedOSD: try removeOSD()
+        case .pgCount: try changePGCount()
+        case .bitRot: try injectBitRot()
+        case .stoppedOSD where mayTakeCopies && !options.seeksStaleReads: stopCleanly(anyOSD())
+        case .restartAround where mayTakeCopies && !options.seeksStaleReads: try restartAround()
+        case .renamedHost where mayTakeCopies: try renameHost()
+        case .rolledBackDisk where mayTakeCopies && !options.seeksStaleReads: try rollBackDisk()
+        case .sickness where !options.seeksStaleReads && !options.ignoresFlushes: try injectSickness()
         default: try startAllDaemons(likely: true)
         }
     }

@@ -1,7 +1,9 @@
+import Authentication
 import CRUSH
 import ClusterMap
 import Messenger
 import Monitor
+import MonitorClient
 import ObjectStore
 import PlacementGroup
 import Protocol
@@ -30,8 +32,10 @@ public struct SimulationOptions: Sendable {
     public var hasFormerLevel = false
     /// Gateways do not report their requests: such a run shows that false health is detected.
     public var omitsGatewayReports = false
-    /// Four hosts with two OSDs each, five monitors and a replicated pool, for `TwoRooms`.
-    var hasRooms = false
+    /// Nil for the layout that follows from the seed.
+    package var layout: ClusterLayout?
+    /// The kinds of random faults that never occur.
+    package var omittedFaults: Set<RandomFault> = []
     /// True when the faults and clients should provoke stale reads.
     var seeksStaleReads: Bool { driftExceedsLeases || omittedRule == .holdsLeases || omittedRule == .awaitsLeases }
     /// The fault that needs the omitted rule, if there is one.
@@ -46,26 +50,24 @@ public struct SimulationOptions: Sendable {
 /// OSDs are added and removed. The histories of all objects must have an order that explains every answer, and when the
 /// faults end, all copies must be complete and equal.
 public final class SimulatedCluster {
-    static let pool = PoolID(1)
+    package static let pool = PoolID(1)
     /// PGs are not split beyond this number.
     static let maxPGs: UInt32 = 40
-    static func endpoint(of osd: OSDID) -> Endpoint {
-        Endpoint(host: "127.0.0.1", port: 6800 + UInt16(osd.rawValue))
-    }
     /// The maximum number of OSDs.
     static let limit = 9
 
     let id = UniqueID(high: 0xacce, low: 1)
-    let events = EventQueue()
-    let network: SimulatedNetwork
+    package let events = EventQueue()
+    package let network: SimulatedNetwork
     var random: SeededGenerator
     let options: SimulationOptions
+    package let layout: ClusterLayout
     /// The stores of the monitors.
     let monitorKeys: [SimulatedKeys]
     /// Nil for monitors that do not run.
     var monitors: [SimulatedMonitor?]
     /// The newest map that any monitor knows to be committed.
-    private(set) var newestMap: OSDMap!
+    package private(set) var newestMap: OSDMap!
     /// By OSD number; nil without a disk.
     var disks: [SimulatedDisk?]
     /// By OSD number; nil for OSDs that do not run.
@@ -76,12 +78,14 @@ public final class SimulatedCluster {
     private(set) var administrator: SimulatedAdministrator!
     private(set) var healthRule: HealthRule!
     var workload: Workload
-    /// Whether some of the clients are Ceph's.
-    private let admitsCeph: Bool
-    /// Nil if the pool is replicated.
-    let erasure: ErasureScheme?
+    /// How many seconds the time of day of a daemon is ahead.
+    package var clockError: (Entity) -> Int64 = { _ in 0 }
+    /// See `MonitorEnvironment.poolInspector`. It gets the number of the monitor.
+    package var poolInspector: (Int) -> PoolInspector? = { _ in nil }
+    /// Gets each line of the trace, in place of `lines`.
+    package var onTrace: ((String) -> Void)?
     /// False when clients should not begin new requests.
-    var isWorking = true
+    package var isWorking = true
     /// True while slow disks should not delay anything.
     var areDisksFast = false
     private var nextIncarnation: UInt64 = 1
@@ -114,53 +118,43 @@ public final class SimulatedCluster {
     /// True when only one copy of some writes may exist: then no disk may lose bits any more.
     var mayHaveSingleCopy = false
     /// OSDs that could not continue, with their reasons. With honest disks, each is a failure.
-    var stops: [String] = []
+    package internal(set) var stops: [String] = []
 
     /// A cluster that has just started.
     public init(seed: UInt64, options: SimulationOptions = SimulationOptions()) throws {
         self.seed = seed
         self.options = options
-        admitsCeph = seed % 2 == 0
-        workload = Workload(objects: 16, hasClones: !admitsCeph)
+        let layout = options.layout ?? ClusterLayout(seed: seed, options)
+        self.layout = layout
+        workload = Workload(objects: 16, hasClones: !layout.admitsCeph)
         random = SeededGenerator(seed: seed)
         network = SimulatedNetwork(events: events, seed: seed ^ 0x5bd1_e995)
-        let count = options.hasRooms ? 8 : 3 + Int(seed % 5)
-        erasure = options.hasRooms || options.replicaFault != nil ? nil : Self.scheme(for: seed, osds: count)
-        // Most clusters with dedicated monitors have three.
-        monitorKeys = (0..<(options.hasRooms ? 5 : seed % 4 == 0 ? 1 : 3)).map { _ in SimulatedKeys() }
+        monitorKeys = (0..<layout.monitors).map { _ in SimulatedKeys() }
         monitors = monitorKeys.map { _ in nil }
         disks = Array(repeating: nil, count: Self.limit)
         osds = Array(repeating: nil, count: Self.limit)
-        for index in 0..<count {
-            disks[index] = try newDisk(
-                OSDID(Int32(index)), newStoreID(), machine: "host\(options.hasRooms ? index / 2 : index)")
+        for index in 0..<layout.osds {
+            disks[index] = try newDisk(OSDID(Int32(index)), newStoreID(), machine: "host\(index / layout.osdsPerHost)")
         }
         newestMap = try firstMap()
         for (keys, name) in zip(monitorKeys, SimulatedMonitor.names) {
-            _ = try MapLog.create(in: keys, name: name, firstMap: newestMap)
+            let log = try MapLog.create(in: keys, name: name, firstMap: newestMap)
+            guard layout.hasAddresses else { continue }
+            try log.append(
+                ClusterKeys.secondEpoch(after: newestMap, monitors: layout.monitors, wallSeconds: Self.firstWallSeconds)
+            )
         }
         for index in monitors.indices { try startMonitor(index) }
-        for index in 0..<count { try startOSD(index) }
+        for index in 0..<layout.osds { try startOSD(index) }
         administrator = SimulatedAdministrator(cluster: self)
         healthRule = HealthRule(self)
-        clients = Array(repeating: nil, count: 2 + Int(seed / 4 % 3))
+        clients = Array(repeating: nil, count: layout.clients)
         for index in clients.indices { startClient(index) }
     }
 
-    /// Half of the clusters have an erasure-coded pool, with or without spare OSDs.
-    private static func scheme(for seed: UInt64, osds: Int) -> ErasureScheme? {
-        guard (2...5).contains(seed % 8) else { return nil }
-        let codes = [(2, 1), (2, 2), (3, 2), (2, 3), (4, 2)].filter { $0 + $1 <= osds }
-        let (k, m) = codes[Int(seed / 8) % codes.count]
-        return ErasureScheme(dataShards: k, parityShards: m, profile: "default")
-    }
-
-    /// Some clusters have the level of the last release, as after an upgrade.
-    var level: FormatLevel {
-        options.hasFormerLevel || options.replicaFault == .missingClone
-            || !options.runsFull && !options.hasRooms && !options.compresses && seed / 8 % 4 == 3
-            ? FormatLevel(rawValue: 10) : .newest
-    }
+    /// Nil if the pool is replicated.
+    var erasure: ErasureScheme? { layout.erasure }
+    var level: FormatLevel { layout.level }
 
     /// The OSDs of each PG.
     var poolSize: Int { erasure?.positions ?? 3 }
@@ -180,8 +174,9 @@ public final class SimulatedCluster {
         // Runs at the former level must find that fault.
         let disk = try SimulatedDisk(
             StoreIdentity(cluster: id, osd: osd, store: store), machine: machine,
-            mayBeOld: !options.runsFull || options.hasFormerLevel,
-            capacity: options.runsFull ? Self.smallCapacity(ofDisk: store.low, seed: seed) : ByteCount(32 << 20))
+            journalBytes: layout.journalMebibytes << 20, mayBeOld: !options.runsFull || options.hasFormerLevel,
+            capacity: options.runsFull
+                ? Self.smallCapacity(ofDisk: store.low, seed: seed) : ByteCount(layout.diskMebibytes << 20))
         // The disk keeps its superblocks: without them there is no store, which would be detected too easily.
         if options.ignoresFlushes { disk.device.ignoresFlushesFrom = StoreLimits.journalStart }
         return disk
@@ -189,7 +184,7 @@ public final class SimulatedCluster {
 
     /// The map of a cluster whose OSDs are registered, with a pool of a few PGs.
     private func firstMap() throws -> OSDMap {
-        var map = NewCluster(cluster: id, failureDomain: .osd).firstMap
+        var map = NewCluster(cluster: id, failureDomain: layout.hasAddresses ? .host : .osd).firstMap
         for disk in disks.compactMap({ $0 }) {
             try map.crush.add(disk.identity.osd, weight: .one, host: disk.machine)
             map.osds[disk.identity.osd] = OSDRecord(uuid: disk.identity.store)
@@ -197,7 +192,8 @@ public final class SimulatedCluster {
         map.pools = [:]
         var rule = map.crush.rules.first?.id.rawValue ?? 0
         if erasure != nil {
-            rule = try map.crush.addErasureRule(named: "erasure", failureDomain: .osd).rawValue
+            rule = try map.crush.addErasureRule(named: "erasure", failureDomain: layout.hasAddresses ? .host : .osd)
+                .rawValue
         }
         map.flags.level = level
         map.pools[Self.pool] = Pool(
@@ -212,7 +208,7 @@ public final class SimulatedCluster {
         if monitorKeys.count > 1 {
             map.monitors = monitorKeys.indices.map {
                 MonitorRecord(
-                    number: UInt32($0 + 1), name: SimulatedMonitor.names[$0], endpoint: SimulatedMonitor.endpoint($0))
+                    number: UInt32($0 + 1), name: SimulatedMonitor.names[$0], endpoint: layout.endpoint(ofMonitor: $0))
             }
         }
         return map
@@ -220,8 +216,10 @@ public final class SimulatedCluster {
 
     // MARK: Events
 
-    func trace(_ line: @autoclosure () -> String) {
-        if options.keepsTrace { lines.append("\(events.now) \(line())") }
+    package func trace(_ line: @autoclosure () -> String) {
+        guard options.keepsTrace else { return }
+        let text = "\(events.now) \(line())"
+        if let onTrace { onTrace(text) } else { lines.append(text) }
     }
 
     func count(_ fault: String, _ detail: String = "") {
@@ -257,10 +255,23 @@ public final class SimulatedCluster {
             offset: UInt64.random(in: 0...1_000_000, using: &random))
     }
 
+    /// The time of day at the start, in seconds since 1970.
+    package static let firstWallSeconds: UInt64 = 1_000_000_000
+
+    /// The time of day of a daemon.
+    func wallMicroseconds(of entity: Entity) -> UInt64 {
+        UInt64(Int64(Self.firstWallSeconds) + clockError(entity)) * 1_000_000 + events.now
+    }
+
+    /// Nil in a cluster without keys.
+    func authenticator(with key: @autoclosure () -> Keyring.Entry) -> TicketAuthenticator? {
+        layout.hasAddresses ? TicketAuthenticator(key()) : nil
+    }
+
     /// The monitors' addresses for a client: each client begins with a random one.
     func monitorEndpoints() -> [Endpoint] {
         let first = Int.random(in: monitors.indices, using: &random)
-        return monitors.indices.map { SimulatedMonitor.endpoint(($0 + first) % monitors.count) }
+        return monitors.indices.map { layout.endpoint(ofMonitor: ($0 + first) % monitors.count) }
     }
 
     func startMonitor(_ index: Int) throws {
@@ -279,9 +290,10 @@ public final class SimulatedCluster {
     var gateways: [SimulatedClient] { (clients + [imageClient]).compactMap { $0 }.filter(\.isGateway) }
 
     func reachesMonitors(_ client: SimulatedClient) -> Bool {
-        let name = client.identity.entity
-        return !monitorEntities.contains {
-            network.isBlocked(from: name, to: $0) || network.isBlocked(from: $0, to: name)
+        monitors.indices.allSatisfy { index in
+            let port = layout.endpoint(ofMonitor: index).port
+            return network.isAnswered(
+                Packet(from: client.identity.entity, to: monitorEntities[index], port: port, bytes: .max))
         }
     }
 
@@ -294,14 +306,14 @@ public final class SimulatedCluster {
         osds[index] = try SimulatedOSD(disk: disk, incarnation: incarnation(), clock: clock(), cluster: self)
     }
 
-    func killOSD(_ index: Int) {
+    package func killOSD(_ index: Int) {
         osds[index]?.kill()
         osds[index] = nil
     }
 
     func startClient(_ index: Int) {
         // The first client is always native, because it uses operations that Ceph's clients lack.
-        let isOfCeph = admitsCeph && index > 0 && Bool.random(using: &random)
+        let isOfCeph = layout.admitsCeph && index > 0 && Bool.random(using: &random)
         clients[index] = newClient("client\(index)", isOfCeph: isOfCeph)
     }
 
@@ -320,13 +332,13 @@ public final class SimulatedCluster {
 
     // MARK: Time
 
-    func run(milliseconds: UInt64) {
+    package func run(milliseconds: UInt64) {
         let end = events.now + milliseconds * 1000
         while events.now < end, events.step() {}
     }
 
     /// Runs until a condition holds, at most for the given time. True when it holds.
-    func run(seconds: UInt64, until isDone: () -> Bool) -> Bool {
+    package func run(seconds: UInt64, until isDone: () -> Bool) -> Bool {
         let end = events.now + seconds * 1_000_000
         while !isDone() {
             guard events.now < end else { return false }
@@ -353,7 +365,7 @@ public final class SimulatedCluster {
     }
 
     /// The states of the PGs, for a run that does not settle.
-    var states: String {
+    package var states: String {
         let pgs = osds.compactMap { $0?.core }.flatMap { $0.pgSummaries }
         let reported = primaryPGs.map { "\($0.group) is \($0.state.text)" }
         return (reported + rewritingOSDs.map { "osd.\($0) is rewriting" } + pgs).joined(separator: "; ")

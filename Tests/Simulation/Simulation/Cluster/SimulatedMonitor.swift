@@ -1,3 +1,4 @@
+import Authentication
 import ClusterMap
 import Messenger
 import Monitor
@@ -18,20 +19,23 @@ final class SimulatedMonitor: MonitorProcess, NetworkProcess {
 
     /// Names of the monitors of a cluster.
     static let names = ["a", "b", "c", "d", "e"]
-    /// Not a loopback address, because clients wait longer for a monitor on their own host.
-    static func endpoint(_ index: Int) -> Endpoint { Endpoint(host: "monitors", port: 6789 + UInt16(index)) }
 
     init(_ index: Int, incarnation: UInt64, clock: SimulatedClock, cluster: SimulatedCluster) throws {
         self.index = index
         self.clock = clock
         self.cluster = cluster
         identity = Identity(cluster: cluster.id, entity: .monitor(Self.names[index]), incarnation: incarnation)
-        messenger = SimulatedMessenger(identity, of: self, in: cluster.network)
         guard let log = try MapLog.open(cluster.monitorKeys[index]) else { preconditionFailure("the map log is gone") }
+        let (name, endpoint, stored) = (Self.names[index], cluster.layout.endpoint(ofMonitor: index), try log.records())
+        let authenticator = MonitorAuthenticator(monitor: name) { [unowned self] in
+            monitor.map { $0.hasCurrentRecords ? $0.records : nil } ?? stored
+        }
+        messenger = SimulatedMessenger(
+            identity, authenticator: cluster.layout.hasAddresses ? authenticator : nil, of: self, in: cluster.network)
         monitor = try QuorumMonitor(
             QuorumMonitor.Start(log: log, incarnation: incarnation, number: UInt32(index + 1)),
-            identity: MonitorIdentity(name: Self.names[index], endpoint: Self.endpoint(index)), process: self)
-        cluster.network.listen(messenger, at: Self.endpoint(index))
+            identity: MonitorIdentity(name: name, endpoint: endpoint), process: self)
+        cluster.network.listen(messenger, at: endpoint)
         tick()
     }
 
@@ -53,7 +57,14 @@ final class SimulatedMonitor: MonitorProcess, NetworkProcess {
     // MARK: MonitorProcess
 
     var nowMilliseconds: UInt64 { clock.milliseconds }
-    var wallSeconds: UInt64 { 1_000_000_000 + cluster.events.now / 1_000_000 }
+    var wallSeconds: UInt64 { cluster.wallMicroseconds(of: identity.entity) / 1_000_000 }
+    var poolInspector: PoolInspector? {
+        cluster.poolInspector(index).map { inspector in
+            PoolInspector { [messenger] pool, key, done in
+                inspector.inspect(pool, key) { denial in messenger?.after(1) { done(denial) } }
+            }
+        }
+    }
     func unguessable(_ count: Int) -> Bytes {
         Bytes((0..<count).map { _ in UInt8.random(in: 0...255, using: &cluster.random) })
     }
@@ -87,15 +98,7 @@ final class SimulatedMonitor: MonitorProcess, NetworkProcess {
         if case .monitor(let message) = message { monitor.received(message, from: session) }
     }
     func opened(_ session: SessionID, peer: PeerIdentity, resumed: Bool) {
-        let role: MonitorPeer.Role =
-            switch peer.entity {
-            case .osd(let id): .osd(id)
-            case .monitor: .monitor
-            case .client: .client
-            }
-        monitor.opened(
-            session, peer: MonitorPeer(role: role, name: "\(peer.entity)", incarnation: peer.incarnation),
-            resumed: resumed)
+        monitor.opened(session, peer: MonitorPeer(peer), resumed: resumed)
     }
     func interrupted(_ session: SessionID, why: Interruption) { monitor.interrupted(session) }
     func reset(_ session: SessionID) { monitor.reset(session) }

@@ -1,3 +1,4 @@
+import Authentication
 import BuiltInClasses
 import CephSession
 import ClusterMap
@@ -23,7 +24,9 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     private(set) var core: OSDCore<SimulatedOSD>!
     private(set) var ceph: SimulatedCephListener!
     private var monitor: MonitorClient<SimulatedOSD>!
+    private var probes: LinkProbes
     private var isDiskBusy = false
+    private var awaitsLatency = false
     /// How many times slower its disk is than a fast one. If it is slower than messages, other members finish first.
     private let slowness: UInt64
 
@@ -32,21 +35,25 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         self.disk = disk
         self.clock = clock
         self.cluster = cluster
-        let mayBeSlow = !cluster.options.seeksStaleReads
+        probes = LinkProbes(of: id)
+        let mayBeSlow = cluster.layout.stressesDisks && !cluster.options.seeksStaleReads
         slowness = mayBeSlow ? [1, 1, 10, 100].randomElement(using: &cluster.random) ?? 1 : 1
         disk.device.clock = { [weak events = cluster.events] in events?.now ?? 0 }
         store = try ObjectStore.open(disk.device, disk.keys, options: disk.options)
         identity = Identity(cluster: cluster.id, entity: .osd(id), incarnation: incarnation)
-        let endpoint = SimulatedCluster.endpoint(of: id)
+        let endpoint = cluster.layout.endpoint(of: id)
         core = OSDCore(
             id: id, uuid: disk.identity.store, incarnation: incarnation, endpoint: endpoint, machine: disk.machine,
             environment: self)
         ceph = SimulatedCephListener(of: self, in: cluster)
-        messenger = SimulatedMessenger(identity, of: self, in: cluster.network)
+        let authenticator = cluster.authenticator(with: disk.key)
+        messenger = SimulatedMessenger(identity, authenticator: authenticator, of: self, in: cluster.network)
         cluster.network.listen(messenger, at: endpoint)
-        monitor = MonitorClient(monitors: cluster.monitorEndpoints(), cluster: cluster.id, environment: self)
+        monitor = MonitorClient(
+            monitors: cluster.monitorEndpoints(), cluster: cluster.id, authenticator: authenticator, environment: self)
         monitor.start()
         tick()
+        if cluster.layout.hasAddresses { probeLinks() }
     }
 
     /// The machine loses power.
@@ -91,6 +98,13 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     }
 
     private func startDisk() {
+        if let wait = disk.device.releaseDelayed(), !awaitsLatency {
+            awaitsLatency = true
+            messenger.after(wait) { [self] in
+                awaitsLatency = false
+                startDisk()
+            }
+        }
         guard !isDiskBusy, disk.device.pendingOperations > 0 || disk.keys.isBusy else { return }
         isDiskBusy = true
         let time = UInt64.random(in: 50...300, using: &cluster.random) * (cluster.areDisksFast ? 1 : slowness)
@@ -120,11 +134,34 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         return led.count
     }
 
+    // MARK: Probes
+
+    private func probeLinks() {
+        if let map = monitor.map {
+            let (expired, targets) = probes.startNextRound(in: map)
+            expired.forEach(messenger.core.close)
+            for target in targets {
+                let session = messenger.connect(to: target.endpoint, expecting: .osd(target.osd))
+                probes.started(session, to: target)
+                messenger.send(.heartbeat(.probe(bytes: 0, isReply: false)), to: session)
+            }
+        }
+        messenger.after(UInt64(LinkProbes.roundMilliseconds) * 1000) { [weak self] in self?.probeLinks() }
+    }
+
+    private func receivedProbe(bytes: UInt16, isReply: Bool, on session: SessionID) {
+        guard isReply else { return messenger.send(.heartbeat(.probe(bytes: bytes, isReply: true)), to: session) }
+        guard probes.owns(session) else { return }
+        guard probes.answered(on: session) else { return messenger.core.close(session) }
+        messenger.send(.heartbeat(.probe(bytes: LinkProbes.largeBytes, isReply: false)), to: session)
+    }
+
     // MARK: OSDEnvironment
 
     var nowMilliseconds: UInt64 { clock.milliseconds }
-    var isDiskRotational: Bool { slowness == 100 && !cluster.areDisksFast }
-    var wallNanoseconds: UInt64 { 1_000_000_000_000_000_000 + cluster.events.now * 1000 }
+    var isDiskRotational: Bool { cluster.layout.claimsRotation || slowness == 100 && !cluster.areDisksFast }
+    var linkFaults: [LinkFault] { probes.faults }
+    var wallNanoseconds: UInt64 { cluster.wallMicroseconds(of: identity.entity) * 1000 }
     func requestTurn() {
         cluster.events.after(20) { [weak self] in
             guard let self, self.isAlive else { return }
@@ -165,6 +202,12 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     var times: FailureTimeouts { FailureTimeouts() }
     var tuning: PGTuning {
         var tuning = PGTuning()
+        // Images may fill a pool's window, and are cut off for minutes.
+        guard cluster.layout.stressesDisks else {
+            (tuning.scrubInterval, tuning.deepScrubInterval, tuning.part) = (150, 300, 128 << 10)
+            (tuning.erasure.overlaySize, tuning.erasure.foldSize) = (128 << 10, 512 << 10)
+            return tuning
+        }
         // Clients are cut off for up to 15 s. A request that has been forgotten by then would be executed a second time
         // when it is resent.
         (tuning.logCut, tuning.logKept, tuning.requestsKept, tuning.scan) = (120, 60, 2000, 1)
@@ -202,6 +245,8 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     func received(_ message: Message, from session: SessionID) {
         if case .monitor(let message) = message, monitor.owns(session) {
             monitor.received(message, from: session)
+        } else if case .heartbeat(let heartbeat) = message, let bytes = heartbeat.probeBytes {
+            receivedProbe(bytes: bytes, isReply: heartbeat.isReply, on: session)
         } else {
             let before = store.counters.blockingReads
             core.received(disk.takesFlatWrites ? message : message.inGeneralFormat, from: session)
@@ -218,13 +263,14 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     }
     func opened(_ session: SessionID, peer: PeerIdentity, resumed: Bool) {
         if monitor.owns(session) { return monitor.opened(session, peer: peer, resumed: resumed) }
+        if probes.owns(session) { return }
         let name: PeerName =
             if case .osd(let id) = peer.entity {
                 .osd(id, incarnation: peer.incarnation)
             } else {
                 .client("\(peer.entity)")
             }
-        core.opened(session, by: name)
+        core.opened(session, by: name, authenticatedPeer: peer.authenticatedPeer, at: peer.numericAddresses)
     }
     func interrupted(_ session: SessionID, why: Interruption) {
         if monitor.owns(session) { return monitor.interrupted(session, why: why) }
@@ -264,6 +310,12 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     func convertStore() { core.allowConversion() }
     func bootRefused(_ reason: String) { stop(because: reason) }
 
+    func keep(keyring: String) -> Bool {
+        guard let entry = try? Keyring(keyring)[disk.key.name] else { return false }
+        disk.key = entry
+        return true
+    }
+
     func mapHasDiverged(_ reason: String) -> Bool {
         stop(because: "\(reason): start it again, to go through every epoch anew")
         return true
@@ -282,6 +334,8 @@ final class SimulatedDisk {
     var options = StoreOptions()
     /// Each request takes 100 ms longer.
     var isSick = false
+    /// The OSD's key, in a cluster that has keys.
+    lazy var key = ClusterKeys.key(of: .osd(identity.osd.rawValue))
     /// Other OSDs get each flat write in the general form. So scrubs and the final check compare the results of both.
     var takesFlatWrites: Bool { identity.store.low % 3 != 1 }
     /// Its store does not wait until data is cold, so that rewriting races with writes.
@@ -294,11 +348,11 @@ final class SimulatedDisk {
     }
 
     /// A new disk with an empty store.
-    init(_ identity: StoreIdentity, machine: String, mayBeOld: Bool, capacity: ByteCount) throws {
+    init(_ identity: StoreIdentity, machine: String, journalBytes: UInt64, mayBeOld: Bool, capacity: ByteCount) throws {
         (self.identity, self.machine) = (identity, machine)
         keys = SimulatedKeys()
-        device = SimulatedDevice(capacity: 64 << 20)
-        options.journalSize = 1 << 20
+        device = SimulatedDevice(capacity: max(64 << 20, capacity.rawValue + 16 << 20))
+        options.journalSize = journalBytes
         options.capacity = capacity
         options.growth = 1 << 20
         options.deferredSize = 1 << 20

@@ -24,7 +24,9 @@ public final class TwoRooms {
     /// A healthy cluster whose leader is at the given site.
     public init(seed: UInt64, leader: Site) throws {
         var options = SimulationOptions()
-        options.hasRooms = true
+        var layout = ClusterLayout(seed: seed, options)
+        (layout.osds, layout.osdsPerHost, layout.monitors, layout.erasure, layout.level) = (8, 2, 5, nil, .newest)
+        options.layout = layout
         cluster = try SimulatedCluster(seed: seed, options: options)
         cluster.isWorking = false
         cluster.areDisksFast = true

@@ -69,8 +69,8 @@ extension SimulatedCluster {
     // MARK: Faults
 
     private func injectFault(with user: ImageWorkload) throws {
-        switch Int.random(in: 0..<100, using: &random) {
-        case 0..<18:
+        switch RandomFault.draw(from: RandomFault.mixWhenFull, omitting: options.omittedFaults, using: &random) {
+        case .filling:
             count("cluster filled")
             user.isFilling = true
             if Bool.random(using: &random) {
@@ -78,24 +78,24 @@ extension SimulatedCluster {
                 user.flood()
             }
             _ = run(seconds: 10) { osds.contains { $0?.core.isFull == true } }
-        case 18..<26:
+        case .emptying:
             count("filler removed")
             user.isFilling = false
             run(milliseconds: UInt64.random(in: 0...5000, using: &random))
-        case 26..<40: killRunning(anyOSD())
-        case 40..<48:
+        case .killedOSD: killRunning(anyOSD())
+        case .longDownOSD:
             // Long enough to be marked out.
             killRunning(anyOSD())
             run(milliseconds: 10_000)
-        case 48..<51: cutPower()
-        case 51..<54: breakMonitors()
-        case 54..<58: breakConnection()
-        case 58..<62: partition()
-        case 62..<72: try replaceDisk()
-        case 72..<75: try loseDisk()
-        case 75..<77: try addOSD()
-        case 77..<79: try fillDisk()
-        case 79..<84:
+        case .powerCut: cutPower()
+        case .monitors: breakMonitors()
+        case .connection: breakConnection()
+        case .partition: partition()
+        case .replacedDisk: try replaceDisk()
+        case .lostDisk: try loseDisk()
+        case .addedOSD: try addOSD()
+        case .fullDisk: try fillDisk()
+        case .pgCount:
             let pgs = Int.random(in: 2...12, using: &random)
             count("limits of pg_num changed", "to \(pgs)")
             limitPGCount(to: pgs)

@@ -46,10 +46,15 @@ public final class SimulatedDevice: BlockDevice {
     private var settled = 0
     private var queued: [(tag: IOTag, operation: Operation)] = []
     private var pending: [(tag: IOTag, operation: Operation)] = []
+    /// Submitted, but not before this time ready for `step`.
+    private var delayed: [(time: UInt64, tag: IOTag, operation: Operation)] = []
     private var finished: [IOCompletion] = []
     private var meter = DeviceMeter()
     /// The time in microseconds, for `takeActivity`.
     var clock: () -> UInt64 = { 0 }
+
+    /// Microseconds that each operation takes longer, however many there are. They then need `releaseDelayed`.
+    var latency: UInt64 = 0
 
     /// Blocking calls that may still succeed before the machine crashes during one; nil for no crash.
     public var callsUntilCrash: Int?
@@ -183,8 +188,21 @@ public final class SimulatedDevice: BlockDevice {
     /// Passes queued operations to `step`.
     public func submit() {
         for (tag, _) in queued { meter.recordStart(tag, now: clock()) }
-        pending.append(contentsOf: queued)
+        if latency == 0 {
+            pending.append(contentsOf: queued)
+        } else {
+            delayed += queued.map { (clock() + latency, $0.tag, $0.operation) }
+        }
         queued.removeAll(keepingCapacity: true)
+    }
+
+    /// Passes the operations whose latency is over to `step`. Returns the time until the next one, if there is one.
+    func releaseDelayed() -> UInt64? {
+        while let first = delayed.first, first.time <= clock() {
+            pending.append((first.tag, first.operation))
+            delayed.removeFirst()
+        }
+        return delayed.first.map { $0.time - clock() }
     }
 
     /// Returns the operations that `step` has completed.
@@ -265,6 +283,7 @@ public final class SimulatedDevice: BlockDevice {
 
     /// The machine loses power: `generator` decides which unflushed sectors survive. All operations in flight end.
     public func crash(using generator: inout some RandomNumberGenerator) {
+        delayed = []
         var writes = unflushed
         for case (_, .write(let offset, let bytes, _)) in pending { writes.append((offset, bytes, false)) }
         // Some crashes keep everything, some nothing, most a part.

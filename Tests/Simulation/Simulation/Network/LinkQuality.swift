@@ -1,10 +1,14 @@
 import Wire
 
 /// The delay and the packet loss from one process to another. TCP turns loss into delay.
-struct LinkQuality: Equatable {
-    var delayMicroseconds: UInt64 = 0
+package struct LinkQuality: Equatable {
+    var delayMicroseconds: UInt64
     /// Less than 100.
-    var lossPercent = 0
+    var lossPercent: Int
+
+    package init(delayMicroseconds: UInt64 = 0, lossPercent: Int = 0) {
+        (self.delayMicroseconds, self.lossPercent) = (delayMicroseconds, lossPercent)
+    }
 
     /// Linux's shortest retransmission timeout. It doubles with each attempt.
     static let retransmissionMicroseconds: UInt64 = 204_000

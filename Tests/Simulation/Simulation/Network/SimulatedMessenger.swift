@@ -1,3 +1,4 @@
+import Authentication
 import ClusterMap
 import Messenger
 import Protocol
@@ -17,29 +18,32 @@ protocol NetworkProcess: AnyObject {
 }
 
 /// The messenger of one process: the production core over simulated streams.
-final class SimulatedMessenger: MessengerEnvironment {
+final class SimulatedMessenger: MessengerEnvironment, Listener {
     private(set) var core: MessengerCore<SimulatedMessenger>!
     let entity: Entity
     /// False once the process was killed: nothing reaches it any more, and the object may be gone.
     private(set) var isAlive = true
     private unowned let process: any NetworkProcess
-    private unowned let network: SimulatedNetwork
-    private var outgoing: [ConnectionID: SimulatedNetwork.Pipe] = [:]
-    private var incoming: [ConnectionID: SimulatedNetwork.Pipe] = [:]
+    unowned let network: SimulatedNetwork
+    private let hasKeys: Bool
+    var connections: [ConnectionID: MessengerConnection] = [:]
 
-    init(_ identity: Identity, of process: any NetworkProcess, in network: SimulatedNetwork) {
+    init(
+        _ identity: Identity, authenticator: (any Authenticator)?, of process: any NetworkProcess,
+        in network: SimulatedNetwork
+    ) {
         self.process = process
         self.network = network
         entity = identity.entity
-        core = MessengerCore(identity: identity, environment: self)
+        hasKeys = authenticator != nil
+        core = MessengerCore(identity: identity, authenticator: authenticator, environment: self)
     }
 
     /// The process ends.
     func kill() {
         isAlive = false
         network.crashed(self)
-        outgoing = [:]
-        incoming = [:]
+        connections = [:]
     }
 
     func connect(to endpoint: Endpoint, expecting entity: Entity? = nil) -> SessionID {
@@ -49,53 +53,41 @@ final class SimulatedMessenger: MessengerEnvironment {
     func send(_ message: Message, to session: SessionID) { core.send(message.encoded, to: session) }
 
     /// Runs `body` after this time, or later if the process is stalled then. Never if it has ended.
-    func after(_ microseconds: UInt64, _ body: @escaping () -> Void) {
-        network.events.after(microseconds) { [self] in
-            guard isAlive else { return }
-            if network.isStalled(entity) { after(20_000, body) } else { body() }
-        }
-    }
+    func after(_ microseconds: UInt64, _ body: @escaping () -> Void) { network.after(microseconds, on: self, body) }
 
     // MARK: Streams
 
-    func opened(_ connection: ConnectionID, out: SimulatedNetwork.Pipe, back: SimulatedNetwork.Pipe) {
-        outgoing[connection] = out
-        incoming[connection] = back
+    func accept(from address: Endpoint) -> (any StreamEnd)? {
+        core.accepted(from: "\(address)", isLocal: address.isLoopback).map {
+            MessengerConnection($0, of: self, after: hasKeys ? core.acceptorHandshake(isSameHost: false) : nil)
+        }
     }
 
     func dial(_ connection: ConnectionID, to endpoint: Endpoint) {
-        network.dial(self, connection, to: endpoint, pause: 1_000_000)
+        network.dial(MessengerConnection(connection, of: self), of: self, to: endpoint)
     }
 
     func redial(_ connection: ConnectionID, to endpoint: Endpoint, milliseconds: Int) {
-        network.dial(self, connection, to: endpoint, pause: nil)
+        network.dial(MessengerConnection(connection, of: self), of: self, to: endpoint, pause: nil)
     }
 
     func transportState(ofConnection connection: ConnectionID) -> TransportState? {
-        outgoing[connection].map(network.transportState) ?? .connecting
+        connections[connection]?.out.map(network.transportState) ?? .connecting
     }
 
-    func close(_ connection: ConnectionID) {
-        if let pipe = outgoing.removeValue(forKey: connection) { network.end(pipe) }
-        if let pipe = incoming.removeValue(forKey: connection) { network.close(pipe) }
-    }
+    func close(_ connection: ConnectionID) { connections.removeValue(forKey: connection)?.close() }
 
-    func write(_ frame: OutgoingFrame, on connection: ConnectionID) {
-        guard let pipe = outgoing[connection], pipe.isOpen else { return }
-        let bytes = [UInt8](unsafeUninitializedCapacity: frame.byteCount) { buffer, count in
-            frame.encode(into: UnsafeMutableRawBufferPointer(buffer))
-            count = frame.byteCount
-        }
-        if pipe.unflushed.isEmpty { pipe.unflushed = bytes } else { pipe.unflushed += bytes }
-    }
+    func write(_ frame: OutgoingFrame, on connection: ConnectionID) { connections[connection]?.write(frame) }
 
     func isWritable(_ connection: ConnectionID) -> Bool { true }
 
     func flush(_ connection: ConnectionID) {
-        if let pipe = outgoing[connection] { network.flush(pipe) }
+        if let pipe = connections[connection]?.out { network.flush(pipe) }
     }
 
-    func setReading(_ isReading: Bool, _ connection: ConnectionID) { incoming[connection]?.isPaused = !isReading }
+    func setReading(_ isReading: Bool, _ connection: ConnectionID) {
+        connections[connection]?.back?.isPaused = !isReading
+    }
 
     func setTimer(_ timer: MessengerTimer, milliseconds: Int) {
         after(UInt64(milliseconds) * 1000) { [self] in core.timerFired(timer) }

@@ -3,49 +3,21 @@ import Messenger
 import Protocol
 import Wire
 
-/// Byte streams between messengers, and their faults: streams delay their data, hold it back while the connection is
+/// Byte streams between processes, and their faults: streams delay their data, hold it back while the connection is
 /// blocked, break with everything in flight, and damage data. As in TCP, a blocked stream tries again after ever longer
-/// pauses, and the host of a stalled process acknowledges data.
-final class SimulatedNetwork {
-    /// One direction of a stream.
-    final class Pipe {
-        let from: SimulatedMessenger
-        let to: SimulatedMessenger
-        /// The connection's id at the receiver.
-        let id: ConnectionID
-        /// Flushed, but not yet delivered.
-        var chunks: [[UInt8]] = []
-        var unflushed: [UInt8] = []
-        var isOpen = true
-        /// The sender has closed it: the end arrives after the bytes.
-        var isEnding = false
-        var isPaused = false
-        /// Broken: all data sent on it is lost.
-        var isCut = false
-        var lastArrival: UInt64 = 0
-        /// What the sender's TCP knows. A chunk counts as one segment.
-        var transport = TransportState()
-        var lastAcknowledgement: UInt64 = 0
-        /// Data was sent while one of the two directions was blocked.
-        var lacksAcknowledgement = false
-        /// When blocked data is sent again, and the pause before that.
-        var retransmission: (time: UInt64, pause: UInt64)?
-
-        init(from: SimulatedMessenger, to: SimulatedMessenger, id: ConnectionID) {
-            self.from = from
-            self.to = to
-            self.id = id
-        }
-    }
-
+/// pauses, also when its sender has closed it. The host of a stalled process acknowledges data.
+package final class SimulatedNetwork {
     private struct Direction: Hashable {
         var from: Entity
         var to: Entity
     }
 
-    let events: EventQueue
+    /// Linux's longest retransmission timeout.
+    private static let longestPause: UInt64 = 120_000_000
+
+    package let events: EventQueue
     var random: SeededGenerator
-    private var listeners: [Endpoint: SimulatedMessenger] = [:]
+    private var listeners: [Endpoint: any Listener] = [:]
     /// Both directions of every stream, in the order of their creation, so that a seed always picks the same.
     private var streams: [(Pipe, Pipe)] = []
     /// Nothing is delivered from the first to the second.
@@ -54,17 +26,30 @@ final class SimulatedNetwork {
     private var stalled: Set<Entity> = []
     /// Hosts without a cable, each as its processes.
     private var unplugged: [Set<Entity>] = []
+    private var lastPort: UInt16 = 32768
+    /// Decides on the packets that nothing else blocks.
+    package var filter: ((Packet) -> Packet.Verdict)?
+    /// The IP address of a process.
+    package var address: (Entity) -> String = { _ in "127.0.0.1" }
     /// The quality of the link from the first to the second.
-    var quality: (Entity, Entity) -> LinkQuality = { _, _ in LinkQuality() }
+    package var quality: (Entity, Entity) -> LinkQuality = { _, _ in LinkQuality() }
     /// A digest of everything that was delivered.
     private(set) var digest: UInt64 = 0
 
-    init(events: EventQueue, seed: UInt64) {
+    package init(events: EventQueue, seed: UInt64) {
         self.events = events
         random = SeededGenerator(seed: seed)
     }
 
-    func listen(_ messenger: SimulatedMessenger, at endpoint: Endpoint) { listeners[endpoint] = messenger }
+    package func listen(_ listener: any Listener, at endpoint: Endpoint) { listeners[endpoint] = listener }
+
+    /// Runs `body` after this time, or later if the process is stalled then. Never if it has ended.
+    package func after(_ microseconds: UInt64, on node: any NetworkNode, _ body: @escaping () -> Void) {
+        events.after(microseconds) { [self] in
+            guard node.isAlive else { return }
+            if isStalled(node.entity) { after(20_000, on: node, body) } else { body() }
+        }
+    }
 
     /// Holds back everything from one to the other for a while; it is delivered afterwards.
     func block(from: Entity, to: Entity) { blocked.insert(Direction(from: from, to: to)) }
@@ -80,25 +65,29 @@ final class SimulatedNetwork {
     func plugIn(_ host: Set<Entity>) { unplugged.removeAll { $0 == host } }
 
     /// Stops a daemon's process, but not its host.
-    func stall(_ entity: Entity) { stalled.insert(entity) }
+    package func stall(_ entity: Entity) { stalled.insert(entity) }
 
-    func resume(_ entity: Entity) { stalled.remove(entity) }
+    package func resume(_ entity: Entity) { stalled.remove(entity) }
 
     func isStalled(_ entity: Entity) -> Bool { !stalled.isEmpty && stalled.contains(entity) }
 
-    /// True if packets or their acknowledgements are lost.
-    private func isBlockedEitherWay(_ one: SimulatedMessenger, _ other: SimulatedMessenger) -> Bool {
-        isBlocked(one, other) || isBlocked(other, one)
-    }
-
-    private func isBlocked(_ from: SimulatedMessenger, _ to: SimulatedMessenger) -> Bool {
-        isBlocked(from: from.entity, to: to.entity)
-    }
-
+    /// Ignores the filter, which needs a port.
     func isBlocked(from: Entity, to: Entity) -> Bool {
         !blocked.isEmpty && blocked.contains(Direction(from: from, to: to))
             || unplugged.contains { $0.contains(from) != $0.contains(to) }
     }
+
+    private func verdict(on packet: Packet) -> Packet.Verdict {
+        isBlocked(from: packet.from, to: packet.to) ? .drop : filter?(packet) ?? .pass
+    }
+
+    /// True if a packet arrives, and so does its acknowledgement.
+    package func isAnswered(_ packet: Packet) -> Bool {
+        verdict(on: packet) == .pass && verdict(on: packet.reply) == .pass
+    }
+
+    /// True if a keepalive probe of the sender is answered.
+    package func isAnswered(on pipe: Pipe) -> Bool { isAnswered(pipe.packet) }
 
     func latency() -> UInt64 { UInt64.random(in: 20...400, using: &random) }
 
@@ -111,31 +100,35 @@ final class SimulatedNetwork {
     // MARK: Streams
 
     /// Sends a connection request. The system repeats it after `pause`, unless that is nil.
-    func dial(_ messenger: SimulatedMessenger, _ connection: ConnectionID, to endpoint: Endpoint, pause: UInt64?) {
-        let time = listeners[endpoint].map { latency(from: messenger.entity, to: $0.entity) } ?? latency()
-        messenger.after(time) { [self] in
-            guard messenger.core.isDialing(connection) else { return }
-            let target = listeners[endpoint]
-            if let target, isBlockedEitherWay(messenger, target) {
+    package func dial(_ dialer: any Dialer, of node: any NetworkNode, to endpoint: Endpoint, pause: UInt64? = 1_000_000)
+    {
+        let time = listeners[endpoint].map { latency(from: node.entity, to: $0.entity) } ?? latency()
+        after(time, on: node) { [self] in
+            guard dialer.isDialing else { return }
+            guard let target = listeners[endpoint] else { return dialer.refused() }
+            let request = Packet(from: node.entity, to: target.entity, port: endpoint.port)
+            if [.reject, .reset].contains(verdict(on: request)) { return dialer.refused() }
+            guard isAnswered(request) else {
                 guard let pause else { return }
-                return events.after(pause) { [self] in dial(messenger, connection, to: endpoint, pause: 2 * pause) }
+                return events.after(pause) { [self] in dial(dialer, of: node, to: endpoint, pause: 2 * pause) }
             }
-            guard let target, target.isAlive, let far = target.core.accepted(from: "127.0.0.1:1", isLocal: true) else {
-                return messenger.core.disconnected(connection, why: .connectionRefused)
-            }
-            let out = Pipe(from: messenger, to: target, id: far)
-            let back = Pipe(from: target, to: messenger, id: connection)
-            messenger.opened(connection, out: out, back: back)
-            target.opened(far, out: back, back: out)
+            lastPort = lastPort == .max ? 32768 : lastPort + 1
+            guard target.isAlive, let far = target.accept(from: Endpoint(host: address(node.entity), port: lastPort))
+            else { return dialer.refused() }
+            let out = Pipe(from: node, dialer, to: target, far, request)
+            let back = Pipe(from: target, far, to: node, dialer, request.reply)
+            (out.reverse, back.reverse) = (back, out)
             (out.lastAcknowledgement, back.lastAcknowledgement) = (events.now, events.now)
+            dialer.attach(out: out, back: back)
+            far.attach(out: back, back: out)
             streams.append((out, back))
-            messenger.core.dialed(connection)
+            dialer.connected()
         }
     }
 
     /// What the sender's TCP knows.
-    func transportState(of pipe: Pipe) -> TransportState {
-        if !isBlockedEitherWay(pipe.from, pipe.to) { pipe.lacksAcknowledgement = false }
+    package func transportState(of pipe: Pipe) -> TransportState {
+        if isAnswered(pipe.packet) { pipe.lacksAcknowledgement = false }
         var state = pipe.transport
         if pipe.lacksAcknowledgement || !pipe.chunks.isEmpty {
             state.millisecondsWithoutAcknowledgement = UInt32((events.now - pipe.lastAcknowledgement) / 1000)
@@ -144,8 +137,8 @@ final class SimulatedNetwork {
     }
 
     /// Sends what was written.
-    func flush(_ pipe: Pipe) {
-        if isBlockedEitherWay(pipe.from, pipe.to) { pipe.lacksAcknowledgement = true }
+    package func flush(_ pipe: Pipe) {
+        if !isAnswered(pipe.packet) { pipe.lacksAcknowledgement = true }
         guard pipe.isOpen, !pipe.isCut, !pipe.unflushed.isEmpty else { return pipe.unflushed = [] }
         pipe.chunks.append(pipe.unflushed)
         pipe.unflushed = []
@@ -158,7 +151,7 @@ final class SimulatedNetwork {
     }
 
     /// The sender closes the stream after the bytes that were written.
-    func end(_ pipe: Pipe) {
+    package func end(_ pipe: Pipe) {
         flush(pipe)
         guard pipe.isOpen, !pipe.isEnding else { return }
         pipe.isEnding = true
@@ -173,17 +166,20 @@ final class SimulatedNetwork {
     }
 
     private func arrive(_ pipe: Pipe) {
-        guard pipe.isOpen, pipe.to.isAlive else { return }
-        if isBlocked(pipe.from, pipe.to), pipe.retransmission?.time ?? 0 <= events.now {
+        guard pipe.isOpen, pipe.to.isAlive || pipe.isRejected else { return }
+        let verdict = verdict(on: pipe.firstPacket)
+        if verdict == .drop || verdict == .reject, pipe.retransmission?.time ?? 0 <= events.now {
             let pause = min(
-                pipe.retransmission.map { 2 * $0.pause } ?? LinkQuality.retransmissionMicroseconds, 8_000_000)
+                pipe.retransmission.map { 2 * $0.pause } ?? LinkQuality.retransmissionMicroseconds, Self.longestPause)
             pipe.retransmission = (events.now + pause, pause)
         }
         if let time = pipe.retransmission?.time, time > events.now {
             return schedule(pipe, noEarlier: time - events.now)
         }
         pipe.retransmission = nil
-        if !isBlocked(pipe.to, pipe.from) { pipe.lastAcknowledgement = events.now }
+        if verdict == .reset || pipe.isRejected && !pipe.chunks.isEmpty { return reset(pipe) }
+        if self.verdict(on: pipe.packet.reply) == .pass { pipe.lastAcknowledgement = events.now }
+        guard !pipe.isRejected else { return discard(pipe) }
         if pipe.isPaused || isStalled(pipe.to.entity) { return schedule(pipe, noEarlier: 20_000) }
         guard !pipe.chunks.isEmpty else {
             if pipe.isEnding { hangUp(pipe) }
@@ -192,17 +188,33 @@ final class SimulatedNetwork {
         let chunk = pipe.chunks.removeFirst()
         chunk.withUnsafeBytes { bytes in
             digest = (digest ^ UInt64(Checksum.crc32c(bytes)) ^ events.now << 32) &* 0x0000_0100_0000_01b3
-            pipe.to.core.receive(bytes, on: pipe.id)
+            pipe.receiver.received(bytes)
         }
+        pipe.sender.delivered()
     }
 
     private func hangUp(_ pipe: Pipe) {
-        close(pipe)
-        if pipe.to.isAlive { pipe.to.core.disconnected(pipe.id, why: .closedByPeer) }
+        discard(pipe)
+        if pipe.to.isAlive { pipe.receiver.ended(isReset: false) }
+    }
+
+    /// The sender gets a reset. A closed socket that has sent it drops its own data. After a firewall's reset, the
+    /// peer notices nothing until it sends.
+    private func reset(_ pipe: Pipe) {
+        if let reverse = pipe.reverse {
+            if pipe.isRejected { discard(reverse) } else { reverse.isRejected = true }
+        }
+        discard(pipe)
+        if pipe.from.isAlive { pipe.sender.ended(isReset: true) }
+    }
+
+    /// The receiver no longer reads.
+    func close(_ pipe: Pipe) {
+        if !pipe.isRejected { discard(pipe) }
     }
 
     /// Nothing is delivered any more.
-    func close(_ pipe: Pipe) {
+    package func discard(_ pipe: Pipe) {
         pipe.isOpen = false
         pipe.chunks = []
         pipe.unflushed = []
@@ -212,14 +224,14 @@ final class SimulatedNetwork {
     // MARK: Faults
 
     /// A process has ended: only a part of its data is delivered, followed by the ends of its streams.
-    func crashed(_ messenger: SimulatedMessenger) {
+    func crashed(_ node: any NetworkNode) {
         for (out, back) in streams {
-            for pipe in [out, back] where pipe.isOpen && pipe.from === messenger {
+            for pipe in [out, back] where pipe.isOpen && pipe.from === node {
                 pipe.chunks.removeLast(Int.random(in: 0...pipe.chunks.count, using: &random))
                 pipe.unflushed = []
                 end(pipe)
             }
-            for pipe in [out, back] where pipe.isOpen && pipe.to === messenger { close(pipe) }
+            for pipe in [out, back] where pipe.isOpen && pipe.to === node { close(pipe) }
         }
     }
 
@@ -228,7 +240,7 @@ final class SimulatedNetwork {
     }
 
     /// Breaks a connection and loses everything in flight; the two ends notice it at different times.
-    func cutRandomConnection() {
+    package func cutRandomConnection() {
         guard let (out, back) = anyStream() else { return }
         for pipe in [out, back] {
             pipe.isCut = true

@@ -1,0 +1,32 @@
+import MonitorCommands
+
+/// What a command may do on purpose. The oracles do not count that as a failure.
+package struct CommandRisk {
+    /// Clients may wait or fail afterwards, and the cluster may not heal. Health must still tell.
+    package let disruptsCluster: Bool
+    /// It may give up acknowledged writes.
+    package let forfeitsData: Bool
+
+    private static let readers = ClusterCommands.all.filter { !$0.entry.changes }.map { $0.entry.words }
+    private static let harmless = [
+        "rbd", "log", "crash", "health", "config-key", "pg", "slow", "tell", "report", "turn", "balancer",
+        "osd balance",
+        "osd scrub", "osd deep-scrub", "osd repair", "osd erasure-code-profile", "osd crush rule", "pool create",
+        "pool init", "pool scrub", "pool deep-scrub", "pool repair", "nvme setup", "nvme prune", "host locate",
+        "stretch enable", "mgr", "webhook",
+    ]
+    private static let harmlessSettings = ["pg_num", "compression_mode"]
+    private static let destructive = [
+        "osd lost", "osd purge", "osd destroy", "osd rm", "host rm", "pg mark-unfound-lost", "stretch abandon",
+    ]
+
+    package init(of words: [String]) {
+        let line = words.joined(separator: " "), short = line.hasPrefix("osd pool ") ? String(line.dropFirst(4)) : line
+        forfeitsData = Self.destructive.contains(where: line.beginsWithWords)
+        let isHarmless =
+            Self.readers.contains { line.beginsWithWords($0) || "osd \(line)".beginsWithWords($0) }
+            || Self.harmless.contains(where: short.beginsWithWords)
+            || short.beginsWithWords("pool set") && words.contains(where: Self.harmlessSettings.contains)
+        disruptsCluster = forfeitsData || !isHarmless
+    }
+}

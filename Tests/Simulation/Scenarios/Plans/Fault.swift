@@ -1,0 +1,80 @@
+/// A fault that begins with its step, and ends by itself.
+package struct Fault: TextRecord {
+    package enum Kind: String, TextEnum {
+        /// No packets pass between the host and the other.
+        case cut
+        /// Only those of the host are lost.
+        case oneWayCut = "one-way-cut"
+        /// All other hosts refuse the host on the ports of their OSDs, with ICMP errors or with resets.
+        case firewallRejects = "firewall-rejects"
+        case firewallResets = "firewall-resets"
+        /// Large packets from and to the host are lost.
+        case wrongMTU = "wrong-mtu"
+        /// Another machine gets the packets for the host, and answers with resets.
+        case duplicateAddress = "duplicate-address"
+        case pulledCable = "pulled-cable"
+        case packetLoss = "packet-loss"
+        case powerLoss = "power-loss"
+        /// The processes of the host do not run, but its kernel does.
+        case stall
+        case wrongClock = "wrong-clock"
+        case slowDisk = "slow-disk"
+        case hangingDisk = "hanging-disk"
+        case fullDisk = "full-disk"
+        case deadOSD = "dead-osd"
+        /// An OSD of the host, and one of the other.
+        case twoDeadOSDs = "two-dead-osds"
+        case deadMonitor = "dead-monitor"
+        case deadGateway = "dead-gateway"
+        case stalledGateway = "stalled-gateway"
+        /// The gateway stops cleanly, and closes its connections.
+        case stoppedGateway = "stopped-gateway"
+        /// The gateway restarts at once, and keeps its connections.
+        case handover
+        /// No packets pass between the machines and the cluster.
+        case machineOutage = "machine-outage"
+        /// A random connection breaks.
+        case brokenConnection = "broken-connection"
+
+        package var isOfNetwork: Bool {
+            [
+                .cut, .oneWayCut, .firewallRejects, .firewallResets, .wrongMTU, .duplicateAddress, .pulledCable,
+                .packetLoss,
+            ]
+            .contains(self)
+        }
+
+        package var isOfGateway: Bool {
+            [.deadGateway, .stalledGateway, .stoppedGateway, .handover, .machineOutage].contains(self)
+        }
+
+        package var hasOtherHost: Bool { [.cut, .oneWayCut, .twoDeadOSDs].contains(self) }
+    }
+
+    package var kind = Kind.brokenConnection
+    package var host = 0
+    package var other = 0
+    package var seconds = 0
+    /// The host's OSDs start anew when the fault has begun.
+    package var restartsOSDs = false
+
+    package init() {}
+
+    package static var fields: [TextField<Fault>] {
+        [
+            .init("kind", \.kind), .init("host", \.host), .init("other", \.other), .init("seconds", \.seconds),
+            .init("restart", \.restartsOSDs),
+        ]
+    }
+
+    /// The hosts that it affects directly.
+    package var hosts: [Int] { kind == .machineOutage ? [] : kind.hasOtherHost ? [host, other] : [host] }
+
+    /// Whether it keeps machines from the gateway of this host.
+    package func separatesMachines(from host: Int) -> Bool {
+        let harmless: [Kind] = [
+            .handover, .slowDisk, .hangingDisk, .fullDisk, .deadOSD, .twoDeadOSDs, .deadMonitor, .wrongClock,
+        ]
+        return kind == .machineOutage || !harmless.contains(kind) && hosts.contains(host)
+    }
+}

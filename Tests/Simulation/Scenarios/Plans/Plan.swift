@@ -1,0 +1,84 @@
+/// A world, and what happens in it. A seed decides only the rest: delays, the order of threads, and each request.
+///
+/// Its text has a line for the world and for each step. Lines that begin with `#` are comments.
+package struct Plan: Equatable, Sendable, CustomStringConvertible {
+    package enum Step: Equatable, Sendable {
+        /// Runs a command of `nacre`, and waits for it.
+        case run([String])
+        /// Kills the command after this time.
+        case interrupt(milliseconds: Int, [String])
+        /// Replaces the machine that has this name.
+        case start(MachineSpec)
+        case load(Load)
+        case stop(String)
+        case fault(Fault)
+        case wait(milliseconds: Int)
+    }
+
+    package var world = World()
+    package var steps: [Step] = []
+    /// The symptom that the plan provokes, as long as it is a known failure.
+    package var expected: String?
+
+    package init() {}
+
+    package init(parsing text: String) throws(PlanError) {
+        for (number, line) in text.split(separator: "\n", omittingEmptySubsequences: false).enumerated() {
+            guard !line.hasPrefix("#"), let verb = Words.split(line).first else { continue }
+            do throws(PlanError) {
+                let rest = Array(Words.split(line).dropFirst())
+                switch verb {
+                case "world": world = try World(rest)
+                case "expect": expected = String(line.dropFirst(verb.count + 1))
+                default: steps.append(try Step(verb, rest))
+                }
+            } catch { throw PlanError("line \(number + 1): \(error)") }
+        }
+        guard isValid else { throw PlanError("the world contradicts itself, or lacks a host that a step names") }
+    }
+
+    var isValid: Bool {
+        world.isValid
+            && steps.allSatisfy { step in
+                switch step {
+                case .fault(let fault): fault.hosts.allSatisfy((0..<world.hosts).contains) && fault.seconds >= 0
+                case .start(let machine): (0..<world.gateways).contains(machine.gateway) && machine.connections > 0
+                case .load(let load): load.blocks > 0 && min(load.programs, load.pauseMilliseconds, load.seconds) >= 0
+                case .wait(let milliseconds), .interrupt(let milliseconds, _): milliseconds >= 0
+                case .run, .stop: true
+                }
+            }
+    }
+
+    package var description: String {
+        let head = [expected.map { "expect \($0)" }, Words.joined(["world"] + world.words)].compactMap(\.self)
+        return (head + steps.map(\.description)).map { $0 + "\n" }.joined()
+    }
+}
+
+extension Plan.Step: CustomStringConvertible {
+    fileprivate init(_ verb: String, _ words: [String]) throws(PlanError) {
+        switch (verb, words.first.flatMap { Int($0) }) {
+        case ("run", _): self = .run(words)
+        case ("interrupt", let time?): self = .interrupt(milliseconds: time, Array(words.dropFirst()))
+        case ("start", _): self = .start(try MachineSpec(words))
+        case ("load", _): self = .load(try Load(words))
+        case ("stop", _) where words.count == 1: self = .stop(words[0])
+        case ("fault", _): self = .fault(try Fault(words))
+        case ("wait", let time?): self = .wait(milliseconds: time)
+        default: throw PlanError("'\(verb)' is no step, or lacks its argument")
+        }
+    }
+
+    package var description: String {
+        switch self {
+        case .run(let words): Words.joined(["run"] + words)
+        case .interrupt(let time, let words): Words.joined(["interrupt", "\(time)"] + words)
+        case .start(let machine): Words.joined(["start"] + machine.words)
+        case .load(let load): Words.joined(["load"] + load.words)
+        case .stop(let name): "stop \(name)"
+        case .fault(let fault): Words.joined(["fault"] + fault.words)
+        case .wait(let time): "wait \(time)"
+        }
+    }
+}

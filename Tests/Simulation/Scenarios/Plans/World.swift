@@ -1,0 +1,74 @@
+import ClusterMap
+import Simulation
+import Wire
+
+/// The machines of a run, and their limits.
+package struct World: TextRecord {
+    /// Without images, the run ignores the steps of its plan, and has many short random faults.
+    package var hasImages = true
+    package var hosts = 3
+    package var osdsPerHost = 1
+    package var monitors = 3
+    /// Hosts 0 and 1 are in one room, and 2 and 3 in another. A fifth host has only a monitor.
+    package var hasRooms = false
+    package var level = FormatLevel.newest.rawValue
+    package var diskMebibytes: UInt64 = 256
+    package var claimsRotation = false
+
+    /// The first hosts have one each.
+    package var gateways = 3
+    /// A gateway with several event loops seems so busy that it uses them.
+    package var loops = 1
+    package var waitsForSpace = false
+    package var socketKibibytes = 1024
+
+    /// Without images: the shards of an erasure-coded pool, whether it is compressed, and whether the OSDs run full.
+    package var dataShards = 0
+    package var parityShards = 0
+    package var compresses = false
+    package var runsFull = false
+    /// The names of `RandomFault`s, with commas between them.
+    package var omittedFaults = ""
+
+    package init() {}
+
+    package static var fields: [TextField<World>] {
+        [
+            .init("images", \.hasImages), .init("hosts", \.hosts), .init("osds", \.osdsPerHost),
+            .init("monitors", \.monitors), .init("rooms", \.hasRooms), .init("level", \.level),
+            .init("disk", \.diskMebibytes), .init("rotation", \.claimsRotation), .init("gateways", \.gateways),
+            .init("loops", \.loops),
+            .init("waits-for-space", \.waitsForSpace), .init("socket", \.socketKibibytes), .init("k", \.dataShards),
+            .init("m", \.parityShards), .init("compression", \.compresses), .init("full", \.runsFull),
+            .init("without", \.omittedFaults),
+        ]
+    }
+
+    /// False if the fields contradict each other.
+    var isValid: Bool {
+        (3...9).contains(hosts * osdsPerHost) && hosts >= 3 && (1...hosts).contains(gateways) && loops > 0
+            && (hasRooms ? hosts == 4 && monitors == 5 : (1...min(5, hasImages ? hosts : 5)).contains(monitors))
+            && (dataShards == 0) == (parityShards == 0) && dataShards + parityShards <= hosts
+            && (10...FormatLevel.newest.rawValue).contains(level) && socketKibibytes > 0
+    }
+
+    package var options: SimulationOptions {
+        var (options, layout) = (SimulationOptions(), ClusterLayout())
+        (layout.osds, layout.osdsPerHost, layout.monitors) = (hosts * osdsPerHost, osdsPerHost, monitors)
+        (layout.level, layout.clients) = (FormatLevel(rawValue: level), min(hosts, 4))
+        if hasImages {
+            (layout.hasAddresses, layout.stressesDisks, layout.diskMebibytes) = (true, false, diskMebibytes)
+            (layout.journalMebibytes, layout.claimsRotation) = (6, claimsRotation)
+        } else {
+            layout.admitsCeph = hosts.isMultiple(of: 2)
+            layout.erasure = ClusterLayout.schemes(forDomains: hosts).first {
+                ($0.dataShards, $0.parityShards) == (dataShards, parityShards)
+            }
+            (options.compresses, options.runsFull) = (compresses, runsFull)
+            options.omittedFaults = Set(
+                omittedFaults.split(separator: ",").compactMap { RandomFault(rawValue: "\($0)") })
+        }
+        options.layout = layout
+        return options
+    }
+}

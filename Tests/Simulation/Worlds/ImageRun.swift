@@ -1,0 +1,213 @@
+import Authentication
+import Foundation
+import Monitor
+import Scenarios
+import Simulation
+import Wire
+
+/// Runs a plan: real gateways and commands on a simulated cluster, with machines that use images. A process can have only
+/// one such run.
+package final class ImageRun {
+    /// The longest backoff of an OSD, and some time for recovery.
+    private static let healingSeconds: UInt64 = 480
+    /// How long the administrator waits for a command, in a healthy cluster and otherwise.
+    private static let commandSeconds = (calm: 200, troubled: 25)
+
+    private let site: Site
+    private let names: DiskNames
+    private let workstation: Workstation
+    private let starter: MachineStarter
+    private let run: Circumstances
+    private let data: DataOracle
+    private let health: HealthOracle
+    private let space: SpaceOracle
+    private var result = RunResult()
+
+    package static func run(_ plan: Plan, seed: UInt64, trace: ((String) -> Void)?) -> RunResult {
+        guard plan.world.hasImages else { return ObjectRun.run(seed: seed, options: plan.world.options, trace: trace) }
+        do {
+            let run = try ImageRun(Site(plan.world, seed: seed, trace: trace))
+            plan.steps.forEach(run.perform)
+            return run.finish()
+        } catch {
+            preconditionFailure("the cluster does not start: \(error)")
+        }
+    }
+
+    private init(_ site: Site) throws {
+        self.site = site
+        let workstation = Workstation(site)
+        (self.workstation, names) = (workstation, DiskNames(site.moments))
+        let gateways = try (0..<site.world.gateways).map {
+            Gateway(onHost: $0, key: try Self.createKey(forHost: $0, workstation), site)
+        }
+        run = Circumstances(site, FaultInjector(site, gateways))
+        (data, health, space) = (DataOracle(run), HealthOracle(run), SpaceOracle(run))
+        starter = MachineStarter(site: site, names: names, gateways: gateways, workstation: workstation, observer: data)
+        watch()
+        driveObjectClients()
+        guard site.cluster.run(seconds: 60, until: { [run] in run.isClean && gateways.allSatisfy(\.isServing) }) else {
+            throw WireError(site.cluster.states)
+        }
+    }
+
+    /// The key that `nacre up` gives to its gateway.
+    private static func createKey(forHost index: Int, _ workstation: Workstation) throws -> Keyring.Entry {
+        let monitorRights = HostKeys.capability(of: "host\(index)")
+        let words = ["auth", "get-or-create", "client.nbd.host\(index)", "mon", monitorRights, "osd", "profile rbd"]
+        let output = workstation.run(words, timeoutMilliseconds: 60_000).output
+        guard let entry = try Keyring(output).entries.first else { throw WireError(output) }
+        return entry
+    }
+
+    private func watch() {
+        run.samplePGs()
+        for machine in run.machines { machine.readIfStuck() }
+        WaitOracle(run: run).check()
+        health.check()
+        space.check()
+        site.events.after(Circumstances.second, watch)
+    }
+
+    /// They work in short bursts, which are frequent only while the cluster reacts to a fault.
+    private func driveObjectClients() {
+        let isReacting =
+            run.faults.periods.last { $0.fault.kind != .handover }.map { $0.start >= run.ago(seconds: 5) } ?? false
+        site.cluster.isWorking = !site.cluster.isWorking && !run.isEnding
+        site.events.after(site.cluster.isWorking ? 30_000 : isReacting ? 100_000 : 1_500_000, driveObjectClients)
+    }
+
+    // MARK: Steps
+
+    private func perform(_ step: Plan.Step) {
+        switch step {
+        case .run(let words): runCommand(words, timeoutMilliseconds: nil)
+        case .interrupt(let milliseconds, let words): runCommand(words, timeoutMilliseconds: milliseconds)
+        case .start(let spec): start(spec)
+        case .load(let load): machine(named: load.machine)?.start(load)
+        case .stop(let name): machine(named: name)?.stop()
+        case .fault(let fault):
+            result.faults[fault.kind.rawValue, default: 0] += 1
+            run.begin(fault)
+        case .wait(let milliseconds): site.cluster.run(milliseconds: UInt64(milliseconds))
+        }
+    }
+
+    private func machine(named name: String) -> Machine? { run.machines.last { $0.spec.name == name } }
+
+    private func start(_ spec: MachineSpec) {
+        machine(named: spec.name)?.stop()
+        switch starter.start(spec) {
+        case .failure(let refusal): site.trace("\(spec.name) does not start: \(refusal)")
+        case .success(let machine):
+            machine.layout = starter.layout(of: spec.disk)
+            run.machines.append(machine)
+            result.faults["machine with \(spec.client)", default: 0] += 1
+            guard spec.fills, let (blocks, isReadOnly) = machine.driver.geometry, !isReadOnly else { return }
+            machine.sweep(.write, Array(0..<min(blocks, 1024))[...])
+        }
+    }
+
+    private var isCalm: Bool {
+        !run.isDisrupted && !run.mayLackSpace && run.isClean
+            && run.faults.periods(withEffectSince: run.ago(seconds: 1)).isEmpty
+    }
+
+    private func runCommand(_ typed: [String], timeoutMilliseconds: Int?) {
+        let words = typed.map(withTrashID), risk = CommandRisk(of: words), wasCalm = isCalm
+        let before = (run.isDisrupted, run.mayHaveLostData)
+        (run.isDisrupted, run.mayHaveLostData) = (before.0 || risk.disruptsCluster, before.1 || risk.forfeitsData)
+        if words.first == "rbd" { run.lastImageCommand = .max }
+        let completion = names.begin(words), seconds = wasCalm ? Self.commandSeconds.calm : Self.commandSeconds.troubled
+        let status = workstation.run(words, timeoutMilliseconds: timeoutMilliseconds ?? seconds * 1000).status
+        let outcome = DiskNames.Outcome(status: status)
+        completion(outcome)
+        run.lastImageCommand = min(run.lastImageCommand, site.now)
+        if outcome == .refused { (run.isDisrupted, run.mayHaveLostData) = before }
+        if outcome != .refused, words.starts(with: ["osd", "blocklist"]), words.contains("add") {
+            run.hasBlocklistedHost = true
+        }
+        if status == 0 { result.commands[words.joined(separator: " "), default: 0] += 1 }
+        guard status == nil, timeoutMilliseconds == nil, wasCalm, isCalm else { return }
+        run.report(
+            .liveness, "a command does not end: \(words.prefix { !$0.contains("/") }.joined(separator: " "))",
+            "\(words)")
+    }
+
+    private func withTrashID(_ word: String) -> String {
+        struct Entry: Decodable { var id: String }
+        guard word.hasSuffix("/@trash"), case let pool = word.dropLast("/@trash".count) else { return word }
+        let output = workstation.run(["rbd", "trash", "ls", "\(pool)", "--format=json"], timeoutMilliseconds: 25_000)
+            .output
+        return "\(pool)/\((JSONDecoder.read(output) as [Entry]?)?.first?.id ?? "0")"
+    }
+
+    // MARK: The end
+
+    private func finish() -> RunResult {
+        run.faults.endAll()
+        run.isEnding = true
+        for machine in run.machines { machine.isWorking = false }
+        if heals() { readEverything() } else { site.cluster.run(milliseconds: 10_000) }
+        data.checkObjects()
+        health.checkObjectClients()
+        if !run.isDisrupted, let stop = site.cluster.stops.first {
+            run.report(.crash, "a daemon has stopped itself", stop)
+        }
+        (result.findings, result.digest) = (run.findings, site.cluster.digest)
+        result.operations = site.cluster.operations + data.completedRequests
+        return result
+    }
+
+    private var waitingMachines: [Machine] {
+        run.machines.filter { $0.isRunning && !$0.pending.isEmpty && !$0.disk.withImage.contains(where: \.mayFail) }
+    }
+
+    private func heals() -> Bool {
+        let isExcused = run.isDisrupted || run.mayLackSpace
+        let hasHealed = site.cluster.run(seconds: isExcused ? 130 : Self.healingSeconds) { [self] in
+            run.isClean && waitingMachines.isEmpty && starter.gateways.allSatisfy(\.isServing)
+                && site.cluster.objectClients.allSatisfy { $0.oldestRequestTime == nil }
+        }
+        guard !hasHealed, !isExcused else { return hasHealed }
+        let symptom =
+            run.isClean
+            ? "requests still wait when the faults have ended"
+            : "the cluster does not become clean when the faults have ended"
+        run.report(
+            .liveness, symptom, "\(waitingMachines.map(\.name)), \(health.last?.report.checks.keys.sorted() ?? [])")
+        return false
+    }
+
+    /// Each machine reads its disk. Then a new client reads each disk, through the gateways in turn.
+    private func readEverything() {
+        for machine in run.machines where machine.pending.isEmpty { _ = readsAll(machine) }
+        for machine in run.machines { machine.stop() }
+        var failures: [String] = []
+        let specs = names.specs.filter { names[$0]?.withImage.contains(where: \.mayFail) == false }
+        for index in 0..<(specs.isEmpty ? 0 : max(specs.count, site.world.gateways)) {
+            var spec = MachineSpec()
+            (spec.name, spec.disk, spec.gateway) = ("reader", specs[index % specs.count], index % site.world.gateways)
+            switch starter.start(spec) {
+            case .failure(let refusal): failures.append("host\(spec.gateway) does not open \(spec.disk): \(refusal)")
+            case .success(let reader):
+                if !readsAll(reader) { failures.append("host\(spec.gateway) does not read \(spec.disk)") }
+                reader.stop()
+            }
+        }
+        site.cluster.run(milliseconds: failures.isEmpty ? 6000 : 30_000)
+        if run.isClean { space.checkAtRest() }
+        guard let failure = failures.first else { return }
+        health.gatewayFailed(failure)
+        if !run.isDisrupted, !run.mayLackSpace {
+            run.report(.liveness, "a new client gets no disk when the faults have ended", failure)
+        }
+    }
+
+    private func readsAll(_ machine: Machine) -> Bool {
+        var isDone = false
+        let blocks = machine.disk.history.usedBlocks
+        machine.sweep(.read, (blocks.isEmpty ? [0] : blocks)[...]) { isDone = true }
+        return site.cluster.run(seconds: 60) { isDone }
+    }
+}

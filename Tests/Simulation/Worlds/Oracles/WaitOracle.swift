@@ -1,0 +1,90 @@
+import Protocol
+import Scenarios
+import Wire
+
+/// Judges how long requests wait: liveness and isolation. Times are seconds.
+struct WaitOracle {
+    /// The surviving hosts may pause so long for the fault of another.
+    private static let failover: UInt64 = 15
+    private static let failoverFromHangingDisk: UInt64 = 45
+    /// A client's timeout, and then a takeover from a dead gateway.
+    private static let machineLimit: UInt64 = 90
+    /// Below the timeouts of Linux, after which a machine needs more PGs.
+    private static let isolatedRead: UInt64 = 25
+
+    let run: Circumstances
+
+    /// Call this every second.
+    func check() {
+        guard !run.isDisrupted else { return }
+        checkObjectClients()
+        for machine in run.machines where machine.isRunning {
+            guard let oldest = machine.pending.first?.startTime, oldest < run.ago(seconds: Self.isolatedRead) else {
+                continue
+            }
+            checkIsolation(of: machine)
+            if oldest < run.ago(seconds: Self.machineLimit) { checkLiveness(of: machine) }
+        }
+    }
+
+    /// The first pool survives the loss of any one host.
+    private func checkObjectClients() {
+        guard let period = run.soleFault, case let fault = period.fault,
+            ![.twoDeadOSDs, .fullDisk].contains(fault.kind),
+            run.keepsQuorum(despite: fault), !run.mayLackSpace
+        else { return }
+        let limit = fault.kind == .hangingDisk ? Self.failoverFromHangingDisk : Self.failover
+        for (client, oldest) in run.site.cluster.objectClients {
+            guard let oldest, max(oldest, period.start) < run.ago(seconds: limit), let host = run.site.host(of: client),
+                !fault.hosts.contains(host)
+            else { continue }
+            run.report(
+                .liveness, "a host without a fault waits during \(fault.kind)", "\(client) has waited for \(limit) s")
+        }
+    }
+
+    /// Whether a fault may have kept the machine from all its gateways, or these from an OSD or the monitors.
+    private func mayBeCutOff(_ machine: Machine, since time: UInt64) -> Bool {
+        let faults = run.faults.periods(withEffectSince: time).map(\.fault)
+        let reaching = faults.filter { ![.slowDisk, .deadOSD, .twoDeadOSDs, .wrongClock, .handover].contains($0.kind) }
+        return reaching.count > 1
+            || reaching.contains { fault in
+                [.brokenConnection, .firewallRejects, .firewallResets, .cut, .oneWayCut, .wrongMTU].contains(fault.kind)
+                    || !run.keepsQuorum(despite: fault) && !fault.kind.isOfGateway
+                    || machine.gateways.allSatisfy(fault.separatesMachines)
+            }
+    }
+
+    private func hasExcuse(_ machine: Machine, since time: UInt64) -> Bool {
+        run.mayLackSpace || machine.disk.withImage.contains(where: \.mayFail) || mayBeCutOff(machine, since: time)
+    }
+
+    private func checkLiveness(of machine: Machine) {
+        let since = run.ago(seconds: Self.machineLimit)
+        // Each peering makes PGs inactive for a moment.
+        guard !hasExcuse(machine, since: since), run.inactivePGs(since: since).isEmpty else { return }
+        let state = machine.driver.isConnected ? "waits" : "cannot reconnect"
+        run.report(
+            .liveness, "a machine \(state) although all PGs are active",
+            "\(machine.name) has waited for \(Self.machineLimit) s")
+    }
+
+    private func checkIsolation(of machine: Machine) {
+        let since = run.ago(seconds: Self.isolatedRead), inactive = run.inactivePGs(since: since)
+        let onlyOSDsFail = run.faults.periods(withEffectSince: since).allSatisfy {
+            [.deadOSD, .twoDeadOSDs].contains($0.fault.kind)
+        }
+        // A write may need a takeover, and reads may wait behind it.
+        guard !inactive.isEmpty, onlyOSDsFail, !hasExcuse(machine, since: since), run.lastImageCommand < since,
+            let layout = machine.layout, machine.disk.withImage.allSatisfy(\.isPlain),
+            machine.pending.allSatisfy({
+                $0.kind == .read && !$0.wasRepeated
+                    && layout.groups(of: $0.blocks, in: run.map).isDisjoint(with: inactive)
+            }),
+            machine.driver.isConnected
+        else { return }
+        run.report(
+            .isolation, "a read waits for a PG that it does not need",
+            "\(machine.name), while \(inactive.sorted()) are inactive")
+    }
+}
