@@ -76,7 +76,7 @@ public actor GatewayLoops {
 
     /// Ends all connections, when no image is open any more.
     public func shutdown() async {
-        for loop in others.values { await (try? loop.value)?.cluster.shutdown() }
+        for (_, loop) in others.sorted(by: { $0.key < $1.key }) { await (try? loop.value)?.cluster.shutdown() }
         await first.cluster.shutdown()
     }
 }

@@ -111,8 +111,8 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         monitors.stop()
         for timer in timers.values { timer.cancel() }
         timers = [:]
-        for promise in promises.values { promise.fail(Self.closed) }
-        for promise in commands.values { promise.fail(Self.closed) }
+        for (_, promise) in promises.sorted(by: { $0.key < $1.key }) { promise.fail(Self.closed) }
+        for (_, promise) in commands.sorted(by: { $0.key < $1.key }) { promise.fail(Self.closed) }
         promises = [:]
         commands = [:]
         firstMap?.fail(Self.closed)
