@@ -68,7 +68,7 @@ package final class Kernel {
         set_in_simulated_process(outer == nil ? 0 : 1)
     }
 
-    /// Runs `body` with the real system calls, whoever calls this.
+    /// Runs `body` with the real system calls, also if a simulated process calls this.
     package static func outsideProcesses(_ body: () -> Void) {
         set_in_simulated_process(0)
         body()

@@ -48,6 +48,7 @@ package struct CommandCatalog {
 
     private static let (daemon, files, devices) = ("runs a daemon", "needs files", "needs the host's devices")
     private static let (endless, fileSystem) = ("runs until it is interrupted", "needs a metadata server")
+    private static let unexplained = "writes bytes that no history explains"
 
     /// The commands and groups that the administrator leaves out, each with the reason.
     package static let exclusions: [String: String] = [
@@ -65,7 +66,7 @@ package struct CommandCatalog {
         "turn run": "runs another program",
         "watch": endless, "top": endless, "rbd watch": endless, "rbd perf image iotop": endless,
         "fs": fileSystem, "rados": "changes objects behind the back of their images",
-        "rbd bench": "writes bytes that no history explains",
+        "rbd bench": unexplained, "rbd bench-write": unexplained,
     ]
 }
 
