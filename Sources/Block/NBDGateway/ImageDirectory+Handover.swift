@@ -41,7 +41,8 @@ extension ImageDirectory: ResumableDirectory {
         _ handed: HandedExport, for clients: [ConnectionOrigin], until deadline: NIODeadline
     ) async throws -> ImageExport {
         var (requests, keys) = ([(found: FoundImage, peer: String)](), Set<ImageExport.Key>())
-        for (name, clients) in Dictionary(grouping: clients, by: { Name($0.export) }) {
+        let byName = Dictionary(grouping: clients) { Name($0.export) }
+        for (name, clients) in byName.sorted(by: { $0.key.text < $1.key.text }) {
             let found = try await handed.find(as: name.text, in: cluster, defaultPool: defaultPool, policy)
             for client in clients {
                 requests.append((found, client.peer))

@@ -51,7 +51,8 @@ package final class NVMeServer: Sendable {
     /// Ends the controllers whose keys are no longer valid, and those without TLS whose hosts now have a key.
     package func recheckKeys() async {
         let controllers = state.withLock { Array($0.controllers.values) }
-        for (host, shells) in Dictionary(grouping: controllers, by: { $0.key.host }) {
+            .sorted { ($0.key.subsystem, $0.key.id) < ($1.key.subsystem, $1.key.id) }
+        for (host, shells) in Dictionary(grouping: controllers, by: { $0.key.host }).sorted(by: { $0.key < $1.key }) {
             guard let keys = try? await directory.keys(of: host) else { continue }
             for shell in shells where !shell.credential.isValid(among: keys) {
                 shell.disconnect(because: "the key of \(host) has changed")
