@@ -35,6 +35,12 @@ import Testing
         #expect(names["spare/a"] === disk && names["vms/a"] !== disk)
     }
 
+    @Test(arguments: ["vms/a", "fast/b"]) func abortOfMigrationForgetsItsTarget(name: String) {
+        run("rbd migration prepare vms/a fast/b")
+        run("rbd migration abort \(name)")
+        #expect(names["fast/b"] == nil)
+    }
+
     @Test func unknownOutcomeForgetsTheNameAndRefusalKeepsIt() {
         run("rbd rm vms/a", .refused)
         #expect(names["vms/a"] === disk && !disk.mayFail)

@@ -21,6 +21,8 @@ package final class DiskNames {
     private let moments: Moments
     private var images: [String: DiskModel] = [:]
     private var all: [DiskModel] = []
+    /// By the name that they had before a migration. Its commands also accept that name.
+    private var migrated: [String: [DiskModel]] = [:]
     /// Changes when a command that may change names begins or ends. It is odd while one runs.
     package private(set) var version = 0
 
@@ -85,7 +87,12 @@ package final class DiskNames {
         case "rbd migration prepare":
             for disk in possible { (disk.wasMigrated, disk.isPlain) = (true, false) }
             for disk in possible where isShared { disk.mayBeShared = true }
+            migrated[image, default: []] += possible
             return move(source, to: target)
+        case "rbd migration abort":
+            let disks = possible + migrated[image, default: []]
+            return cutOff(disks) { [self] in images = images.filter { entry in !disks.contains { $0 === entry.value } }
+            }
         case "rbd snap rename":
             for disk in possible.flatMap({ $0.possibleSnapshots(snapshot) }) { disk.wasRenamed = true }
             return { [self] outcome in
@@ -99,7 +106,7 @@ package final class DiskNames {
                 images[image]?.snapshots =
                     images[image]?.snapshots.filter { snapshot != nil && $0.key != snapshot } ?? [:]
             }
-        case "rbd rm", "rbd remove", "rbd trash mv", "rbd migration abort":
+        case "rbd rm", "rbd remove", "rbd trash mv":
             return cutOff(possible) { [self] in images[image] = nil }
         case "rbd snap rollback":
             return replace(possible, from: 0, with: self[source]?.history.content(since: moments.next()))
