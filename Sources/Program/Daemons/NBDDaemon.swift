@@ -51,6 +51,8 @@ package struct NBDConfiguration: Sendable {
     package var loops = min(System.coreCount, Self.mostLoops)
     /// The upper limit for `loops`. More loops would be underused, and each would still need a connection to every OSD.
     package static let mostLoops = 64
+    /// The requests that each loop may have in flight for one pool.
+    package var requestsInFlight = ClientLimits.requestsInFlight
 
     package init(listen: [ListenAddress], sockets: [InheritedSocket] = []) {
         self.listen = listen
@@ -224,19 +226,18 @@ extension RunningDaemon {
         let logger = DaemonLog.logger("nbd")
         try configuration.requireSafeAddresses(logger)
         let store = try configuration.openVhostUserStore(logger)
-        let cluster = try await withLastingLoop { loop throws(CommandError) in
-            try await connect(to: monitors, key, logger, on: loop)
-        }
+        let cluster = try await connect(to: monitors, key, logger)
         connected(cluster)
-        let polling = configuration.polling
-        polling.enable(on: cluster.loop)
+        @Sendable func configure(_ cluster: Cluster) {
+            configuration.polling.enable(on: cluster.loop)
+            cluster.limitRequestsInFlight(to: configuration.requestsInFlight)
+        }
+        configure(cluster)
         let loops = GatewayLoops(cluster, atMost: configuration.loops) {
-            let another = try await withLastingLoop { loop in
-                try await Cluster.connect(
-                    monitors: monitors, name: ClientName.own("nbd"), key: key.entry, keyAgain: key.again,
-                    timeout: connectTimeout, on: loop, logger: logger)
-            }
-            polling.enable(on: another.loop)
+            let another = try await Cluster.connect(
+                monitors: monitors, name: ClientName.own("nbd"), key: key.entry, keyAgain: key.again,
+                timeout: connectTimeout, logger: logger)
+            configure(another)
             return another
         }
         let images = ImageDirectory(
@@ -288,25 +289,11 @@ extension RunningDaemon {
         return daemon
     }
 
-    /// Gives a connection an event loop that runs until the process exits. The tasks of a client's session may outlast the
-    /// gateway's shutdown, and a stopped loop would never complete their promises.
-    private static func withLastingLoop<Failure>(
-        _ connect: (any EventLoop) async throws(Failure) -> Cluster
-    ) async throws(Failure) -> Cluster {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        do {
-            return try await connect(group.next())
-        } catch {
-            try? await group.shutdownGracefully()
-            throw error
-        }
-    }
-
     /// Connects to the cluster. A missing quorum has the same timeout as unreachable monitors, because hosts boot at
     /// different speeds after a power cut.
     static func connect(
         to monitors: [Endpoint], _ key: KeySource, _ logger: Logger, as kind: String = "nbd",
-        timeout: Duration? = .seconds(30), on loop: (any EventLoop)? = nil
+        timeout: Duration? = .seconds(30)
     ) async throws(CommandError) -> Cluster {
         let name = ClientName.own(kind)
         CrashReporter.setMonitors(monitors) { key.again?() ?? key.entry }
@@ -314,7 +301,7 @@ extension RunningDaemon {
         while true {
             do throws(RADOSError) {
                 return try await Cluster.connect(
-                    monitors: monitors, name: name, key: key.entry, keyAgain: key.again, on: loop, logger: logger)
+                    monitors: monitors, name: name, key: key.entry, keyAgain: key.again, logger: logger)
             } catch {
                 guard error.errno == ETIMEDOUT, !poller.isExpired else { throw key.failure(error) }
                 logger.warning("waits for monitors: \(error)")
@@ -334,8 +321,8 @@ extension RunningDaemon {
                 errno: ENOMEM,
                 "no disk of \(size) bytes can be had in memory: give \(Limits.memoryDiskBytes) at most")
         }
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        let loop = group.next()
+        // It runs until the process exits, because the tasks of clients may outlast the server.
+        let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
         configuration.polling.enable(on: loop)
         let directory = SoleExport(disk)
         let options = configuration.makeServerOptions(logger)
@@ -343,7 +330,6 @@ extension RunningDaemon {
         let nvme = try await NVMeService.start(configuration.nvme, disk, on: loop, beside: server, options)
         return try await configuration.serve(server, directory, on: loop, logger, nvme: nvme) {
             await server.stop(within: shutdownTimeout)
-            try? await group.shutdownGracefully()
         }
     }
 }

@@ -1,4 +1,5 @@
 import ClusterMap
+import Foundation
 import NBD
 import NIOCore
 import NIOPosix
@@ -51,6 +52,30 @@ import NBDGateway
         try await withCluster { _, cluster in
             await cluster.shutdown()
             await #expect(throws: RADOSError.self) { _ = try await cluster.command(["status"]) }
+        }
+    }
+
+    @Test func ownEventLoopAnswersAfterShutdownAndEndsWithItsLastUser() async throws {
+        try await withMonitor { _, _, monitor in
+            func closedPool() async throws -> (pool: RADOSPool, thread: String) {
+                let cluster = try await Cluster.connect(monitors: [monitor], name: "test@host:2")
+                let pool = try await cluster.pool(named: "rbd")
+                let thread = try await cluster.loop.submit {
+                    try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/thread-self")
+                }.get()
+                await cluster.shutdown()
+                await #expect(throws: RADOSError.self) { _ = try await cluster.command(["status"]) }
+                return (pool, "/proc/" + thread)
+            }
+            func useClosedPool() async throws -> String {
+                let (pool, thread) = try await closedPool()
+                await #expect(throws: RADOSError.self) {
+                    _ = try await pool.perform([.assertExists], on: ObjectName("a"))
+                }
+                return thread
+            }
+            let thread = try await useClosedPool()
+            while FileManager.default.fileExists(atPath: thread), !Task.isCancelled { await Task.yield() }
         }
     }
 

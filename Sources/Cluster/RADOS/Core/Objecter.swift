@@ -59,6 +59,8 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     package var localOSDs: [OSDID] = []
     /// In stretch mode, the OSDs in the client's room. They answer the reads for which its host has no copy.
     package var roomOSDs: Set<OSDID> = []
+    /// The requests that one pool may have in flight, at most `ClientLimits.requestsInFlight`.
+    var window = ClientLimits.requestsInFlight
 
     /// The caller chooses `client` at random, never 0.
     public init(client: UInt64, environment: Environment) {
@@ -326,7 +328,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         let pool = submission.pool
         let isNext =
             isUrgent
-            ? pools[pool].requestsInFlight < ClientLimits.requestsInFlight + ClientLimits.urgentRequests
+            ? pools[pool].requestsInFlight < window + ClientLimits.urgentRequests
             : pools[pool].backlog.isEmpty && isWithinLimits(submission.cost, in: pool)
         if isNext { return startRequest(submission) }
         // Urgent requests are never queued: the next urgent one would overtake them.
@@ -341,7 +343,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     private func isWithinLimits(_ cost: Int, in pool: Int) -> Bool {
         let count = pools[pool].requestsInFlight
         return count == 0
-            || (count + slots.count + 2 <= 2 * ClientLimits.requestsInFlight
+            || (count + slots.count + 2 <= 2 * window
                 && pools[pool].bytesInFlight + bytesInFlight + 2 * cost <= 2 * ClientLimits.bytesInFlight)
     }
 

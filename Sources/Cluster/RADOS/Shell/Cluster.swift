@@ -3,7 +3,6 @@ import ClusterMap
 import Glibc
 import Logging
 import NIOCore
-import NIOPosix
 import Protocol
 import Wire
 
@@ -17,14 +16,8 @@ public final class Cluster: Sendable {
     let state: NIOLoopBound<ClusterLoop>
     /// The background jobs that use this connection.
     package let jobs = PeriodicJobs()
-    /// The event loop group, if the connection owns one.
-    private let ownGroup: MultiThreadedEventLoopGroup?
 
-    private init(loop: any EventLoop, state: NIOLoopBound<ClusterLoop>, ownGroup: MultiThreadedEventLoopGroup?) {
-        self.loop = loop
-        self.state = state
-        self.ownGroup = ownGroup
-    }
+    private init(loop: any EventLoop, state: NIOLoopBound<ClusterLoop>) { (self.loop, self.state) = (loop, state) }
 
     /// Connects to a cluster through any of its monitors and waits for the first map. `name` is how others see the
     /// client, for example `nbd@host:pid`; it is cut to the length that the protocol allows. Where keys are required,
@@ -40,17 +33,18 @@ public final class Cluster: Sendable {
         guard !monitors.isEmpty else {
             throw RADOSError(errno: Errno.invalid, "no monitor was given: name at least one as host:port")
         }
-        let group = loop == nil ? MultiThreadedEventLoopGroup(numberOfThreads: 1) : nil
-        guard let loop = loop ?? group?.next() else { preconditionFailure("no event loop") }
+        let own = loop == nil ? OwnEventLoop() : nil
+        guard let loop = loop ?? own?.loop else { preconditionFailure("no event loop") }
         let entity = truncatedClientName(name)
         do {
             let state = try await loop.submit {
                 NIOLoopBound(
                     ClusterLoop(
-                        monitors: monitors, name: entity, key: key, reloadedKey: reloadedKey, on: loop, logger: logger),
+                        monitors: monitors, name: entity, key: key, reloadedKey: reloadedKey, on: loop, owning: own,
+                        logger: logger),
                     eventLoop: loop)
             }.get()
-            let cluster = Cluster(loop: loop, state: state, ownGroup: group)
+            let cluster = Cluster(loop: loop, state: state)
             do {
                 try await cluster.start(monitors, TimeAmount(timeout))
             } catch {
@@ -87,11 +81,17 @@ public final class Cluster: Sendable {
         }.get()
     }
 
-    /// Ends the connection. Requests in flight may or may not have been executed; awaited ones fail.
+    /// Ends the connection. Requests in flight may or may not have been executed; awaited ones fail, and so do later
+    /// calls. Its own thread ends when the program has released this object and its pools.
     public func shutdown() async {
         let state = state
         try? await loop.flatSubmit { state.value.stop() }.get()
-        try? await ownGroup?.shutdownGracefully()
+    }
+
+    /// Lowers the number of requests that one pool may have in flight.
+    package func limitRequestsInFlight(to count: Int) {
+        precondition((1...ClientLimits.requestsInFlight).contains(count))
+        loop.execute { [state] in state.value.objecter.window = count }
     }
 
     /// The newest map.

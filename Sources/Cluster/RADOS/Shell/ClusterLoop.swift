@@ -35,6 +35,8 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     }
 
     let loop: any EventLoop
+    /// Keeps `loop` running, if the program has given none.
+    private let ownLoop: OwnEventLoop?
     /// How others see this client.
     let name: String
     private let logger: Logger
@@ -80,9 +82,10 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
 
     init(
         monitors endpoints: [Endpoint], name: String, key: Keyring.Entry? = nil,
-        reloadedKey: (@Sendable () -> Keyring.Entry?)? = nil, on loop: any EventLoop, logger: Logger
+        reloadedKey: (@Sendable () -> Keyring.Entry?)? = nil, on loop: any EventLoop, owning own: OwnEventLoop?,
+        logger: Logger
     ) {
-        self.loop = loop
+        (self.loop, ownLoop) = (loop, own)
         self.name = name
         self.logger = logger
         self.reloadedKey = reloadedKey
