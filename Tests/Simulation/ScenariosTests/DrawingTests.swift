@@ -13,7 +13,7 @@ import Testing
                 Issue.record("\(command.name) needs values for '\(argument.name)' in ArgumentValues")
             }
         }
-        for excluded in CommandCatalog.exclusions.keys
+        for excluded in catalog.exclusions
         where !catalog.all.contains(where: { $0.name.beginsWithWords(excluded) }) {
             Issue.record("'\(excluded)' is no command")
         }

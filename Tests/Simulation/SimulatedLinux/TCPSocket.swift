@@ -38,6 +38,9 @@ package final class TCPSocket: Dialer {
         (self.stack, peer, state) = (stack, endpoint, .open)
     }
 
+    /// See `Packet.flow`. Nil unless it is connected.
+    package var flow: UInt16? { pipes?.out.packet.flow }
+
     // MARK: Reading and writing
 
     package var readableBytes: Int { input.count - inputStart }

@@ -21,12 +21,16 @@ package final class ImageRun {
     private let data: DataOracle
     private let health: HealthOracle
     private let space: SpaceOracle
+    private let isolation: IsolationOracle
     private var result = RunResult()
 
-    package static func run(_ plan: Plan, seed: UInt64, trace: ((String) -> Void)?) -> RunResult {
+    /// The findings of a world with images go to `found` at once, and are not in the result.
+    package static func run(_ plan: Plan, seed: UInt64, trace: ((String) -> Void)?, found: @escaping (Finding) -> Void)
+        -> RunResult
+    {
         guard plan.world.hasImages else { return ObjectRun.run(seed: seed, options: plan.world.options, trace: trace) }
         do {
-            let run = try ImageRun(Site(plan.world, seed: seed, trace: trace))
+            let run = try ImageRun(Site(plan.world, seed: seed, trace: trace), found: found)
             plan.steps.forEach(run.perform)
             return run.finish()
         } catch {
@@ -34,15 +38,15 @@ package final class ImageRun {
         }
     }
 
-    private init(_ site: Site) throws {
+    private init(_ site: Site, found: @escaping (Finding) -> Void) throws {
         self.site = site
         let workstation = Workstation(site)
         (self.workstation, names) = (workstation, DiskNames(site.moments))
         let gateways = try (0..<site.world.gateways).map {
             Gateway(onHost: $0, key: try Self.createKey(forHost: $0, workstation), site)
         }
-        run = Circumstances(site, FaultInjector(site, gateways))
-        (data, health, space) = (DataOracle(run), HealthOracle(run), SpaceOracle(run))
+        run = Circumstances(site, FaultInjector(site, gateways), found: found)
+        (data, health, space, isolation) = (DataOracle(run), HealthOracle(run), SpaceOracle(run), IsolationOracle(run))
         starter = MachineStarter(site: site, names: names, gateways: gateways, workstation: workstation, observer: data)
         watch()
         driveObjectClients()
@@ -64,6 +68,7 @@ package final class ImageRun {
         run.samplePGs()
         for machine in run.machines { machine.readIfStuck() }
         WaitOracle(run: run).check()
+        isolation.check()
         health.check()
         space.check()
         site.events.after(Circumstances.second, watch)
@@ -84,19 +89,33 @@ package final class ImageRun {
         case .run(let words): runCommand(words, timeoutMilliseconds: nil)
         case .interrupt(let milliseconds, let words): runCommand(words, timeoutMilliseconds: milliseconds)
         case .start(let spec): start(spec)
-        case .load(let load): machine(named: load.machine)?.start(load)
-        case .stop(let name): machine(named: name)?.stop()
+        case .load(let load): run.machine(named: load.machine)?.start(load)
+        case .stop(let name): run.machine(named: name)?.stop()
         case .fault(let fault):
             result.faults[fault.kind.rawValue, default: 0] += 1
             run.begin(fault)
         case .wait(let milliseconds): site.cluster.run(milliseconds: UInt64(milliseconds))
+        case .write(let write): check(write)
+        case .check(let required, let words):
+            let result = runCommand(words, timeoutMilliseconds: Self.commandSeconds.calm * 1000)
+            if result.status != Int32(required) { run.report(.plan, "\(step)", "\(result)") }
+        case .skip(let seconds): site.skip(seconds: seconds)
         }
     }
 
-    private func machine(named name: String) -> Machine? { run.machines.last { $0.spec.name == name } }
+    private func check(_ write: CheckedWrite) {
+        var outcome: Request.Result??
+        run.machine(named: write.machine)?.submit(.write, write.block..<write.block + 1, reporting: { outcome = $0 })
+        let deadline = site.now + UInt64(write.withinMilliseconds) * 1000
+        while outcome == nil, site.now < deadline { site.events.step() }
+        switch outcome ?? nil {
+        case .done where !write.isRefused, .failed where write.isRefused: break
+        case let other: run.report(.plan, "\(Plan.Step.write(write))", other.map { "\($0)" } ?? "no answer")
+        }
+    }
 
     private func start(_ spec: MachineSpec) {
-        machine(named: spec.name)?.stop()
+        run.machine(named: spec.name)?.stop()
         switch starter.start(spec) {
         case .failure(let refusal): site.trace("\(spec.name) does not start: \(refusal)")
         case .success(let machine):
@@ -113,25 +132,28 @@ package final class ImageRun {
             && run.faults.periods(withEffectSince: run.ago(seconds: 1)).isEmpty
     }
 
-    private func runCommand(_ typed: [String], timeoutMilliseconds: Int?) {
+    @discardableResult
+    private func runCommand(_ typed: [String], timeoutMilliseconds: Int?) -> Workstation.Result {
         let words = typed.map(withTrashID), risk = CommandRisk(of: words), wasCalm = isCalm
         let before = (run.isDisrupted, run.mayHaveLostData)
         (run.isDisrupted, run.mayHaveLostData) = (before.0 || risk.disruptsCluster, before.1 || risk.forfeitsData)
         if words.first == "rbd" { run.lastImageCommand = .max }
         let completion = names.begin(words), seconds = wasCalm ? Self.commandSeconds.calm : Self.commandSeconds.troubled
-        let status = workstation.run(words, timeoutMilliseconds: timeoutMilliseconds ?? seconds * 1000).status
-        let outcome = DiskNames.Outcome(status: status)
+        let ended = workstation.run(words, timeoutMilliseconds: timeoutMilliseconds ?? seconds * 1000)
+        let (status, outcome) = (ended.status, DiskNames.Outcome(status: ended.status))
         completion(outcome)
+        for machine in run.machines { machine.noteRemovedAttachment() }
         run.lastImageCommand = min(run.lastImageCommand, site.now)
         if outcome == .refused { (run.isDisrupted, run.mayHaveLostData) = before }
         if outcome != .refused, words.starts(with: ["osd", "blocklist"]), words.contains("add") {
             run.hasBlocklistedHost = true
         }
         if status == 0 { result.commands[words.joined(separator: " "), default: 0] += 1 }
-        guard status == nil, timeoutMilliseconds == nil, wasCalm, isCalm else { return }
+        guard status == nil, timeoutMilliseconds == nil, wasCalm, isCalm else { return ended }
         run.report(
             .liveness, "a command does not end: \(words.prefix { !$0.contains("/") }.joined(separator: " "))",
             "\(words)")
+        return ended
     }
 
     private func withTrashID(_ word: String) -> String {
@@ -154,13 +176,13 @@ package final class ImageRun {
         if !run.isDisrupted, let stop = site.cluster.stops.first {
             run.report(.crash, "a daemon has stopped itself", stop)
         }
-        (result.findings, result.digest) = (run.findings, site.cluster.digest)
+        result.digest = site.cluster.digest
         result.operations = site.cluster.operations + data.completedRequests
         return result
     }
 
     private var waitingMachines: [Machine] {
-        run.machines.filter { $0.isRunning && !$0.pending.isEmpty && !$0.disk.withImage.contains(where: \.mayFail) }
+        run.machines.filter { $0.isRunning && !$0.pending.isEmpty && !$0.mayFail }
     }
 
     private func heals() -> Bool {

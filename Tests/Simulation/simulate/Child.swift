@@ -21,9 +21,26 @@ enum Child {
         let result =
             text.isEmpty
             ? ObjectRun.run(seed: seed, options: arguments.options, trace: trace)
-            : ImageRun.run(try Plan(parsing: text), seed: seed, trace: trace)
-        try FileHandle(fileDescriptor: resultDescriptor).write(contentsOf: JSONEncoder().encode(result))
+            : ImageRun.run(try Plan(parsing: text), seed: seed, trace: trace, found: write)
+        write(result)
         // Simulated processes still have threads.
         _exit(0)
+    }
+
+    /// Findings are written at once, so that a crash does not hide them.
+    private static func write(_ line: some Encodable) {
+        Kernel.outsideProcesses {
+            do {
+                try FileHandle(fileDescriptor: resultDescriptor).write(contentsOf: JSONEncoder().encode(line) + [10])
+            } catch { Simulate.fail("cannot write the result: \(error)") }
+        }
+    }
+
+    /// Reads what a child has written.
+    static func result(in lines: Data) -> RunResult {
+        let lines = lines.split(separator: 10), decoder = JSONDecoder()
+        var result = lines.last.flatMap { try? decoder.decode(RunResult.self, from: $0) } ?? RunResult()
+        result.findings += lines.compactMap { try? decoder.decode(Finding.self, from: $0) }
+        return result
     }
 }

@@ -98,9 +98,8 @@ final class Children {
         while true {
             guard let child = running.removeValue(forKey: wait4(-1, &status, 0, &usage)) else { continue }
             let errors = String(decoding: Self.takeContents(of: child.errors), as: UTF8.self)
-            var result =
-                (try? JSONDecoder().decode(RunResult.self, from: Self.takeContents(of: child.result))) ?? RunResult()
-            if status != 0 { result.findings = [Self.crash(status: status, errors)] }
+            var result = Child.result(in: Self.takeContents(of: child.result))
+            if status != 0 { result.findings.append(Self.crash(status: status, errors)) }
             let seconds = [usage.ru_utime, usage.ru_stime].reduce(0) {
                 $0 + Double($1.tv_sec) + Double($1.tv_usec) / 1e6
             }

@@ -59,7 +59,11 @@ struct WorldSeeds {
                 }
                 for finding in findings where isKnown(finding) { knownCounts[finding.symptom, default: 0] += 1 }
                 if findings.contains(where: { $0.symptom == plan?.expected }) { isProvoked = true }
-                if findings.allSatisfy(isKnown) { passed += 1 } else { failed += 1 }
+                if findings.allSatisfy({ isKnown($0) || $0.symptom == plan?.expected }) {
+                    passed += 1
+                } else {
+                    failed += 1
+                }
             }
             func jobs(_ seeds: ClosedRange<UInt64>) -> [Children.Job] {
                 seeds.map { seed in plan.map { Children.Job(seed: seed, plan: $0) } ?? job(for: seed) }

@@ -39,35 +39,19 @@ package struct CommandCatalog {
     package let all: [Command]
     /// Those that the administrator draws from.
     package let covered: [Command]
+    /// The commands and groups that it leaves out.
+    package let exclusions: [String]
 
     package init() throws {
         struct Dump: Decodable { var command: Node }
         all = try JSONDecoder().decode(Dump.self, from: Data(Program.root._dumpHelp().utf8)).command.commands(below: [])
-        covered = all.filter { command in !Self.exclusions.keys.contains { command.name.beginsWithWords($0) } }
+        let list = URL(filePath: #filePath).appending(path: "../../../excluded-commands.txt").standardized
+        let lines = try String(contentsOf: list, encoding: .utf8).split(separator: "\n").filter { !$0.hasPrefix("#") }
+        let excluded = lines.map { String($0.prefix { $0 != ":" }) }
+        (exclusions, covered) = (
+            excluded, all.filter { command in !excluded.contains(where: command.name.beginsWithWords) }
+        )
     }
-
-    private static let (daemon, files, devices) = ("runs a daemon", "needs files", "needs the host's devices")
-    private static let (endless, fileSystem) = ("runs until it is interrupted", "needs a metadata server")
-    private static let unexplained = "writes bytes that no history explains"
-
-    /// The commands and groups that the administrator leaves out, each with the reason.
-    package static let exclusions: [String: String] = [
-        "up": daemon, "mon run": daemon, "osd run": daemon, "mds run": daemon, "nbd": daemon,
-        "keep-connections": daemon,
-        "mirror": daemon, "csi": daemon, "dashboard": daemon, "s3": "needs a gateway for S3",
-        "crushtool": files, "osd store": files, "osd setcrushmap": files, "osd getmap": files, "osd getcrushmap": files,
-        "auth import": files, "auth enable": files, "disk key import": files, "webhook set": files, "backup": files,
-        "rbd import": files, "rbd import-diff": files, "rbd export": files, "rbd export-diff": files,
-        "rbd merge-diff": files, "rbd mirror": "needs a second cluster",
-        "disk add": devices, "disk check": devices, "disk eject": devices, "disk open": devices,
-        "disk replace": devices,
-        "disk rm": devices, "disk scan": devices, "rbd device": devices, "rbd map": devices, "rbd unmap": devices,
-        "rbd showmapped": devices, "reset": devices, "upgrade": "needs the host's services",
-        "turn run": "runs another program",
-        "watch": endless, "top": endless, "rbd watch": endless, "rbd perf image iotop": endless,
-        "fs": fileSystem, "rados": "changes objects behind the back of their images",
-        "rbd bench": unexplained, "rbd bench-write": unexplained,
-    ]
 }
 
 extension String {

@@ -1,4 +1,4 @@
-/// Draws the commands of one world. It has a few favourites, so that they meet often. It prefers the disks that machines use,
+/// Draws the commands of one world. It has a few favourites, so that they meet often. It prefers the disk of one machine,
 /// and names that it expects to exist or to be free, as the command needs.
 final class RandomAdministrator {
     /// The commands that change which bytes a name stands for, or how they are stored.
@@ -13,6 +13,9 @@ final class RandomAdministrator {
     private let world: World
     private let dice: Dice
     private let favourites: [CommandCatalog.Command]
+    /// The machine whose disk gets this share of the commands.
+    private let focus: String
+    private let focusPercent: Int
     /// As they would be without faults.
     private let names = DiskNames(Moments())
     /// By machine.
@@ -23,6 +26,7 @@ final class RandomAdministrator {
     init(_ catalog: CommandCatalog, in world: World, _ dice: Dice) {
         (self.world, self.dice) = (world, dice)
         interrupts = dice.chance(percent: 25)
+        (focus, focusPercent) = (dice.pick("m0", "m1", "m1"), dice.pick(50, 90))
         // A changed cluster may fail on purpose, which leaves less for the oracles to judge.
         let changesCluster = dice.chance(percent: 40)
         let others = catalog.covered.filter { CommandRisk(of: Words.split($0.name)).disruptsCluster == changesCluster }
@@ -44,10 +48,15 @@ final class RandomAdministrator {
         usedDisks.values.contains { $0.withImage.contains { $0 === disk } }
     }
 
-    func image() -> String {
-        let prefersUsed = Self.allImages.contains { isUsed(names[$0]) } && dice.chance(percent: 60)
-        return pick(from: Self.allImages) { prefersUsed ? isUsed(names[$0]) : names[$0] != nil }
+    private func isInFocus(_ disk: DiskModel?) -> Bool { usedDisks[focus]?.withImage.contains { $0 === disk } ?? false }
+
+    /// Mostly one of the names that exist, and often one of the machine in focus.
+    private func pickDisk(from all: [String]) -> String {
+        let isFocused = all.contains { isInFocus(names[$0]) } && dice.chance(percent: focusPercent)
+        return pick(from: all) { isFocused ? isInFocus(names[$0]) : names[$0] != nil }
     }
+
+    func usedImage() -> String { pick(from: Self.allImages) { isUsed(names[$0]) } }
 
     /// Mostly an image that no machine uses. It may not exist.
     func unusedImage() -> String { pick(from: Self.allImages) { !isUsed(names[$0]) } }
@@ -70,7 +79,7 @@ final class RandomAdministrator {
                 || ["rm", "mv"].contains(where: words.contains)
                     && specs.contains { !$0.contains("@") && isUsed(names[$0]) }
             names.begin(words)(isRefused ? .refused : .done)
-        case .load, .fault, .wait: break
+        case .load, .fault, .wait, .write, .check, .skip: break
         }
     }
 
@@ -117,14 +126,13 @@ final class RandomAdministrator {
 
     private func value(of variable: Substring) -> String {
         switch variable {
-        case "image": last = image()
+        case "image": last = pickDisk(from: Self.allImages)
         case "new": last = pick(from: Self.allImages) { names[$0] == nil }
         case "pool": last = dice.pick(from: ArgumentValues.pools)
         case "sibling": return pick(from: Self.allImages) { names[$0] == nil && $0.first == last.first }
         case "snapped":
             let snapshots = names.specs.filter { $0.contains("@") }
-            last =
-                snapshots.isEmpty ? image() : String(pick(from: snapshots) { isUsed(names[$0]) }.prefix { $0 != "@" })
+            last = String(pickDisk(from: snapshots.isEmpty ? Self.allImages : snapshots).prefix { $0 != "@" })
         case "same": break
         case "snap": return snapshot(of: last, exists: true)
         case "newsnap": return snapshot(of: last, exists: false)

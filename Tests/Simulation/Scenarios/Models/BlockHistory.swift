@@ -23,10 +23,10 @@ package final class Change {
 
     package init(at moment: Int, stream: Int? = nil) { (began, self.stream) = (moment, stream) }
 
-    package func acknowledge(at moment: Int) { (closed, acknowledged) = (moment, moment) }
+    package func acknowledge(at moment: Int) { (closed, acknowledged) = (min(closed, moment), moment) }
 
     /// It may or may not have taken effect.
-    package func abandon(at moment: Int) { closed = moment }
+    package func abandon(at moment: Int) { closed = min(closed, max(moment, began)) }
 }
 
 /// What each block of a disk may contain. A block's content is a stamp, which is 0 for zeros.

@@ -11,7 +11,9 @@ package final class DiskModel {
     package internal(set) var mayFail = false
     /// Several machines may write to it at the same time.
     package internal(set) var mayBeShared = false
-    package var hasAttachments = false
+    /// It may require attachments.
+    package internal(set) var hasAttachments = false
+    var attachments: [Attachment] = []
     /// It has no parent and was not migrated, so its requests need only its own objects.
     package internal(set) var isPlain = true
     package internal(set) var wasRenamed = false
@@ -31,6 +33,14 @@ package final class DiskModel {
         guard let name else { return formerSnapshots }
         return snapshots[name].map { [$0] }
             ?? formerSnapshots.filter { old in !snapshots.values.contains { $0 === old } }
+    }
+
+    /// Call this before an attachment is requested for it.
+    package func attach(_ holder: String) -> Attachment {
+        let attachment = Attachment(holder: holder)
+        attachments.append(attachment)
+        hasAttachments = true
+        return attachment
     }
 
     /// It, and the image of a snapshot.

@@ -117,9 +117,11 @@ package final class DiskNames {
         case "rbd feature disable":
             for disk in possible { disk.mayBeShared = true }
             return nil
-        case "rbd lock add", "rbd lock rm", "rbd disconnect", "rbd attachment add", "rbd attachment rm",
-            "rbd attachment require":
-            return cutOff(possible) {}
+        case "rbd lock add", "rbd lock rm", "rbd disconnect": return cutOff(possible) {}
+        case "rbd attachment add", "rbd attachment require":
+            for disk in possible { disk.hasAttachments = true }
+            return nil
+        case "rbd attachment rm": return detach(target, from: possible, isCertain: images[image] != nil)
         case "pool rename", "pool delete":
             return { [self] outcome in
                 for name in images.keys.sorted() where outcome != .refused && name.hasPrefix(source + "/") {
@@ -174,6 +176,16 @@ package final class DiskNames {
         return { outcome in
             guard outcome == .refused else { return change() }
             for disk in affected { disk.mayFail = false }
+        }
+    }
+
+    private func detach(_ holder: String, from disks: [DiskModel], isCertain: Bool) -> Completion {
+        let held = disks.flatMap(\.attachments).filter { $0.holder == holder && $0.removal == nil }
+        let affected = held.filter { !$0.mayBeRemoved }
+        for attachment in affected { attachment.mayBeRemoved = true }
+        return { [self] outcome in
+            for attachment in affected where outcome == .refused { attachment.mayBeRemoved = false }
+            for attachment in held where outcome == .done && isCertain { attachment.removal = moments.next() }
         }
     }
 

@@ -6,6 +6,8 @@ package struct Finding: Codable, Equatable, Sendable, CustomStringConvertible {
         case crash
         /// Any check of a run without images.
         case objects
+        /// A step of a written plan has another outcome than it requires.
+        case plan
         /// Two runs of a seed differ.
         case replay
     }

@@ -33,6 +33,8 @@ package struct Fault: TextRecord {
         case handover
         /// No packets pass between the machines and the cluster.
         case machineOutage = "machine-outage"
+        /// No packets pass on one connection of a machine, as when one link of a bond has failed.
+        case lostFlow = "lost-flow"
         /// A random connection breaks.
         case brokenConnection = "broken-connection"
 
@@ -45,8 +47,11 @@ package struct Fault: TextRecord {
         }
 
         package var isOfGateway: Bool {
-            [.deadGateway, .stalledGateway, .stoppedGateway, .handover, .machineOutage].contains(self)
+            [.deadGateway, .stalledGateway, .stoppedGateway, .handover].contains(self) || isOfMachines
         }
+
+        /// It affects no host of the cluster.
+        package var isOfMachines: Bool { self == .machineOutage || self == .lostFlow }
 
         package var hasOtherHost: Bool { [.cut, .oneWayCut, .twoDeadOSDs].contains(self) }
     }
@@ -54,6 +59,9 @@ package struct Fault: TextRecord {
     package var kind = Kind.brokenConnection
     package var host = 0
     package var other = 0
+    /// For a lost flow. The machine's connections are counted round, and NVMe begins with the path in use.
+    package var machine = "m0"
+    package var connection = 0
     package var seconds = 0
     /// The host's OSDs start anew when the fault has begun.
     package var restartsOSDs = false
@@ -62,19 +70,20 @@ package struct Fault: TextRecord {
 
     package static var fields: [TextField<Fault>] {
         [
-            .init("kind", \.kind), .init("host", \.host), .init("other", \.other), .init("seconds", \.seconds),
+            .init("kind", \.kind), .init("host", \.host), .init("other", \.other), .init("machine", \.machine),
+            .init("connection", \.connection), .init("seconds", \.seconds),
             .init("restart", \.restartsOSDs),
         ]
     }
 
     /// The hosts that it affects directly.
-    package var hosts: [Int] { kind == .machineOutage ? [] : kind.hasOtherHost ? [host, other] : [host] }
+    package var hosts: [Int] { kind.isOfMachines ? [] : kind.hasOtherHost ? [host, other] : [host] }
 
     /// Whether it keeps machines from the gateway of this host.
     package func separatesMachines(from host: Int) -> Bool {
         let harmless: [Kind] = [
             .handover, .slowDisk, .hangingDisk, .fullDisk, .deadOSD, .twoDeadOSDs, .deadMonitor, .wrongClock,
         ]
-        return kind == .machineOutage || !harmless.contains(kind) && hosts.contains(host)
+        return kind.isOfMachines || !harmless.contains(kind) && hosts.contains(host)
     }
 }

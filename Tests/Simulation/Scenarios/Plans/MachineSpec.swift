@@ -5,6 +5,8 @@ package struct MachineSpec: TextRecord {
         case nbd
         /// QEMU with `reconnect-delay`.
         case qemu
+        /// Linux with `rbd device map`, and all gateways.
+        case device
         /// Linux with a path to each gateway.
         case nvme
     }
@@ -13,9 +15,13 @@ package struct MachineSpec: TextRecord {
     package var client = Client.nbd
     /// An image or a snapshot, with its pool.
     package var disk = ""
-    /// For NBD.
+    /// For NBD. A device tries this one first.
     package var gateway = 0
     package var connections = 1
+    /// For NBD: it gets an attachment, whose holder has the machine's name.
+    package var isAttached = false
+    /// For a device's requests. With 0, they wait for ever.
+    package var timeoutSeconds = 0
     /// For NVMe. Machines from one template have the same.
     package var nqn = 0
     /// It first writes its whole disk.
@@ -28,9 +34,21 @@ package struct MachineSpec: TextRecord {
     package static var fields: [TextField<MachineSpec>] {
         [
             .init("name", \.name), .init("client", \.client), .init("disk", \.disk), .init("gateway", \.gateway),
-            .init("connections", \.connections), .init("nqn", \.nqn), .init("fills", \.fills),
+            .init("connections", \.connections), .init("attached", \.isAttached), .init("timeout", \.timeoutSeconds),
+            .init("nqn", \.nqn), .init("fills", \.fills),
             .init("overlaps", \.overlaps),
         ]
+    }
+
+    /// Whether the gateway gets overlapping changes in their order.
+    package var keepsOrder: Bool { client == .qemu || client == .nbd && connections == 1 }
+
+    /// The holder of its attachment, if it gets one.
+    package var holder: String? { client == .nvme ? Self.hostNQN(nqn) : isAttached ? name : nil }
+
+    /// The hosts whose gateways it uses, in the order in which it tries them.
+    package func gateways(in world: World) -> [Int] {
+        (0..<(client == .nvme || client == .device ? world.gateways : 1)).map { (gateway + $0) % world.gateways }
     }
 
     package static func hostNQN(_ number: Int) -> String { "nqn.2014-08.org.example:host\(number)" }

@@ -38,5 +38,6 @@ extension World {
         claimsRotation = dice.chance(percent: 50)
         (gateways, loops) = (dice.pick(1, 2, 2, 3), dice.pick(1, 1, 2))
         (waitsForSpace, socketKibibytes) = (dice.chance(percent: 30), dice.pick(32, 1024, 1024))
+        window = dice.pick(4, 8, 32, window)
     }
 }

@@ -60,7 +60,7 @@ extension Plan.Step {
         case .load(let load): load.simplifications.filter { $0.machine == load.machine }.map { .load($0) }
         case .fault(let fault):
             fault.simplifications.filter { $0.restartsOSDs != fault.restartsOSDs }.map { .fault($0) }
-        case .stop, .wait: []
+        case .stop, .wait, .write, .check, .skip: []
         }
     }
 }

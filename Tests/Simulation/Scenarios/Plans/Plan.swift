@@ -13,11 +13,18 @@ package struct Plan: Equatable, Sendable, CustomStringConvertible {
         case stop(String)
         case fault(Fault)
         case wait(milliseconds: Int)
+
+        // Only written plans have these.
+        case write(CheckedWrite)
+        /// Runs a command, which must end with this status.
+        case check(status: Int, [String])
+        /// The time of day jumps ahead on all hosts.
+        case skip(seconds: Int)
     }
 
     package var world = World()
     package var steps: [Step] = []
-    /// The symptom that the plan provokes, as long as it is a known failure.
+    /// The symptom that the plan provokes: a known failure, or one that shows that an oracle works.
     package var expected: String?
 
     package init() {}
@@ -41,11 +48,15 @@ package struct Plan: Equatable, Sendable, CustomStringConvertible {
         world.isValid
             && steps.allSatisfy { step in
                 switch step {
-                case .fault(let fault): fault.hosts.allSatisfy((0..<world.hosts).contains) && fault.seconds >= 0
-                case .start(let machine): (0..<world.gateways).contains(machine.gateway) && machine.connections > 0
+                case .fault(let fault):
+                    fault.hosts.allSatisfy((0..<world.hosts).contains) && min(fault.seconds, fault.connection) >= 0
+                case .start(let machine):
+                    (0..<world.gateways).contains(machine.gateway) && machine.connections > 0
+                        && machine.timeoutSeconds >= 0
                 case .load(let load): load.blocks > 0 && min(load.programs, load.pauseMilliseconds, load.seconds) >= 0
-                case .wait(let milliseconds), .interrupt(let milliseconds, _): milliseconds >= 0
-                case .run, .stop: true
+                case .wait(let time), .interrupt(let time, _), .skip(let time): time >= 0
+                case .write(let write): min(write.block, write.withinMilliseconds) >= 0
+                case .run, .check, .stop: true
                 }
             }
     }
@@ -66,6 +77,9 @@ extension Plan.Step: CustomStringConvertible {
         case ("stop", _) where words.count == 1: self = .stop(words[0])
         case ("fault", _): self = .fault(try Fault(words))
         case ("wait", let time?): self = .wait(milliseconds: time)
+        case ("write", _): self = .write(try CheckedWrite(words))
+        case ("check", let status?): self = .check(status: status, Array(words.dropFirst()))
+        case ("skip", let time?): self = .skip(seconds: time)
         default: throw PlanError("'\(verb)' is no step, or lacks its argument")
         }
     }
@@ -79,6 +93,9 @@ extension Plan.Step: CustomStringConvertible {
         case .stop(let name): "stop \(name)"
         case .fault(let fault): Words.joined(["fault"] + fault.words)
         case .wait(let time): "wait \(time)"
+        case .write(let write): Words.joined(["write"] + write.words)
+        case .check(let status, let words): Words.joined(["check", "\(status)"] + words)
+        case .skip(let time): "skip \(time)"
         }
     }
 }

@@ -6,7 +6,7 @@ final class StepDrawing {
     /// The kinds that a cluster cannot mend keep requests in flight. That matters to most other steps, so they are
     /// more frequent. So is the cut, because its effect depends on which two hosts it meets.
     private static let faultMix =
-        Fault.Kind.allCases + [.twoDeadOSDs, .machineOutage, .slowDisk, .cut].flatMap { [$0, $0] }
+        Fault.Kind.allCases + [.twoDeadOSDs, .lostFlow, .slowDisk, .cut].flatMap { [$0, $0] }
 
     private let world: World
     private let dice: Dice
@@ -19,6 +19,10 @@ final class StepDrawing {
     private let burstPercent: Int
     /// Gateways are upgraded all the time.
     private let hasHandovers: Bool
+    /// How often a machine takes an image that another one uses, and whether that one first loses its attachment.
+    private let sharing: (percent: Int, fences: Bool)
+    /// Machines from one template have one NQN.
+    private let nqns: Int
     private var started: [MachineSpec] = []
     private var steps: [Plan.Step] = []
 
@@ -27,10 +31,12 @@ final class StepDrawing {
         administrator = RandomAdministrator(commands, in: world, dice)
         faults =
             dice.chance(percent: 40) ? [] : (0..<dice.number(in: 2...6)).map { _ in dice.pick(from: Self.faultMix) }
-        let all: [MachineSpec.Client] = world.level > 10 ? [.nbd, .nbd, .qemu, .nvme] : [.nbd, .nbd, .qemu]
+        let all: [MachineSpec.Client] =
+            world.level > 10 ? [.nbd, .nbd, .qemu, .device, .nvme, .nvme] : [.nbd, .nbd, .qemu]
         clients = dice.chance(percent: 70) ? all : [dice.pick(from: all)]
         burst = dice.pick((4, 80, 1, 10), (8, 250, 16, 100), (8, 250, 16, 100), (100, 20_000, 128, 0))
-        (burstPercent, hasHandovers) = (dice.pick(0, 20, 60), dice.chance(percent: 50))
+        (burstPercent, hasHandovers) = (dice.pick(0, 20, 60), dice.chance(percent: 40))
+        (sharing, nqns) = ((dice.pick(0, 0, 20, 60), dice.chance(percent: 40)), dice.pick(1, 1, 2))
     }
 
     func draw() -> [Plan.Step] {
@@ -86,25 +92,32 @@ final class StepDrawing {
         (machine.name, machine.client) = (name, dice.pick(from: clients))
         // A machine that takes an image over leaves its former writer nothing but errors.
         let isSnapshot = name != Self.machines[0] && dice.chance(percent: faults.isEmpty ? 60 : 10)
-        machine.disk = isSnapshot || dice.chance(percent: 20) ? administrator.image() : administrator.unusedImage()
+        machine.disk =
+            isSnapshot || dice.chance(percent: sharing.percent)
+            ? administrator.usedImage() : administrator.unusedImage()
         if !administrator.exists(machine.disk) { add(.run(administrator.creation(of: machine.disk))) }
         if isSnapshot {
             machine.disk += "@" + administrator.snapshot(of: machine.disk, exists: false)
             add(.run(["rbd", "snap", "create", machine.disk]))
         }
         if machine.client == .nvme {
-            machine.nqn = dice.pick(0, 0, 1)
+            machine.nqn = dice.number(in: 0...nqns - 1)
         } else {
             machine.gateway = dice.number(in: 0...world.gateways - 1)
             if machine.client == .nbd { machine.connections = dice.pick(1, 2, 2, 4) }
-            machine.overlaps = machine.connections == 1 && dice.chance(percent: 75)
+            if machine.client == .device { machine.timeoutSeconds = dice.pick(0, 5, 30) }
+            machine.overlaps = machine.keepsOrder && dice.chance(percent: 75)
+            machine.isAttached = world.level > 10 && !isSnapshot && dice.chance(percent: 20)
         }
         machine.fills = dice.chance(percent: 15)
         (load.machine, load.programs) = (name, dice.pick(1, 1, 1, 4))
         load.pauseMilliseconds = load.programs * dice.pick(500, 2000)
         (load.blocks, load.span, load.writePercent) = (
-            dice.pick(1, 4, 8, 8), dice.pick(0, 8, 32), dice.pick(0, 50, 80, 80)
+            dice.pick(1, 4, 8, 8), dice.pick(0, 8, 32), dice.pick(0, 0, 50, 80, 80)
         )
+        for former in started where sharing.fences && former.disk == machine.disk && !isSnapshot {
+            if let holder = former.holder { add(.run(["rbd", "attachment", "rm", former.disk, holder])) }
+        }
         add(.start(machine))
         add(.load(load))
         started = started.filter { $0.name != name } + [machine]
@@ -126,7 +139,9 @@ final class StepDrawing {
     private func fault() -> Fault {
         var fault = Fault()
         fault.kind = dice.pick(from: faults)
-        if fault.kind != .machineOutage {
+        if fault.kind == .lostFlow {
+            (fault.machine, fault.connection) = (dice.pick(from: started).name, dice.pick(0, 0, 1))
+        } else if !fault.kind.isOfMachines {
             fault.host =
                 fault.kind.isOfGateway ? dice.pick(from: started).gateway : dice.number(in: 0...world.hosts - 1)
         }

@@ -1,4 +1,5 @@
 import ClusterMap
+import RADOS
 import Simulation
 import Wire
 
@@ -21,6 +22,8 @@ package struct World: TextRecord {
     package var loops = 1
     package var waitsForSpace = false
     package var socketKibibytes = 1024
+    /// The requests that a gateway may have in flight for one pool.
+    package var window = ClientLimits.requestsInFlight
 
     /// Without images: the shards of an erasure-coded pool, whether it is compressed, and whether the OSDs run full.
     package var dataShards = 0
@@ -38,7 +41,8 @@ package struct World: TextRecord {
             .init("monitors", \.monitors), .init("rooms", \.hasRooms), .init("level", \.level),
             .init("disk", \.diskMebibytes), .init("rotation", \.claimsRotation), .init("gateways", \.gateways),
             .init("loops", \.loops),
-            .init("waits-for-space", \.waitsForSpace), .init("socket", \.socketKibibytes), .init("k", \.dataShards),
+            .init("waits-for-space", \.waitsForSpace), .init("socket", \.socketKibibytes), .init("window", \.window),
+            .init("k", \.dataShards),
             .init("m", \.parityShards), .init("compression", \.compresses), .init("full", \.runsFull),
             .init("without", \.omittedFaults),
         ]
@@ -50,6 +54,7 @@ package struct World: TextRecord {
             && (hasRooms ? hosts == 4 && monitors == 5 : (1...min(5, hasImages ? hosts : 5)).contains(monitors))
             && (dataShards == 0) == (parityShards == 0) && dataShards + parityShards <= hosts
             && (10...FormatLevel.newest.rawValue).contains(level) && socketKibibytes > 0
+            && (1...ClientLimits.requestsInFlight).contains(window)
     }
 
     package var options: SimulationOptions {

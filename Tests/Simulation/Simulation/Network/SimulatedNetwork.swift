@@ -106,13 +106,14 @@ package final class SimulatedNetwork {
         after(time, on: node) { [self] in
             guard dialer.isDialing else { return }
             guard let target = listeners[endpoint] else { return dialer.refused() }
-            let request = Packet(from: node.entity, to: target.entity, port: endpoint.port)
+            var request = Packet(from: node.entity, to: target.entity, port: endpoint.port)
             if [.reject, .reset].contains(verdict(on: request)) { return dialer.refused() }
             guard isAnswered(request) else {
                 guard let pause else { return }
                 return events.after(pause) { [self] in dial(dialer, of: node, to: endpoint, pause: 2 * pause) }
             }
             lastPort = lastPort == .max ? 32768 : lastPort + 1
+            request.flow = lastPort
             guard target.isAlive, let far = target.accept(from: Endpoint(host: address(node.entity), port: lastPort))
             else { return dialer.refused() }
             let out = Pipe(from: node, dialer, to: target, far, request)

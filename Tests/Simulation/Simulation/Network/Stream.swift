@@ -40,6 +40,8 @@ package struct Packet {
     package var to: Entity
     /// The port of the connection's listener.
     package var port: UInt16
+    /// The port of its other end, which no other connection has. It is 0 while there is no connection.
+    package var flow: UInt16 = 0
     package var isToListener: Bool
     package var bytes = 0
 
@@ -57,7 +59,11 @@ package struct Packet {
     }
 
     /// Its acknowledgement.
-    package var reply: Packet { Packet(from: to, to: from, port: port, isToListener: !isToListener) }
+    package var reply: Packet {
+        var reply = Packet(from: to, to: from, port: port, isToListener: !isToListener)
+        reply.flow = flow
+        return reply
+    }
 }
 
 /// One direction of a connection.
@@ -67,7 +73,7 @@ package final class Pipe {
     let sender: any StreamEnd
     let receiver: any StreamEnd
     /// A segment without data.
-    let packet: Packet
+    package let packet: Packet
     weak var reverse: Pipe?
     /// Flushed, but not yet delivered.
     var chunks: [[UInt8]] = []

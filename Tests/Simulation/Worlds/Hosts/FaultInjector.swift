@@ -8,9 +8,13 @@ final class FaultInjector {
     final class Period {
         let fault: Fault
         let start: UInt64
+        /// The connection of a lost flow.
+        let flow: UInt16?
         fileprivate(set) var end: UInt64?
 
-        init(_ fault: Fault, start: UInt64) { (self.fault, self.start) = (fault, start) }
+        init(_ fault: Fault, start: UInt64, flow: UInt16?) {
+            (self.fault, self.start, self.flow) = (fault, start, flow)
+        }
 
         /// Whether it may still have delayed something at that time. TCP waits up to as long as an outage has lasted.
         func hasEffect(since time: UInt64) -> Bool {
@@ -26,6 +30,7 @@ final class FaultInjector {
     private(set) var periods: [Period] = []
     private var active: [Period] = []
     private var networkFaults: [Fault] = []
+    private var lostFlows: [UInt16] = []
 
     init(_ site: Site, _ gateways: [Gateway]) {
         (self.site, self.gateways) = (site, gateways)
@@ -40,8 +45,8 @@ final class FaultInjector {
     func periods(withEffectSince time: UInt64) -> [Period] { periods.filter { $0.hasEffect(since: time) } }
 
     @discardableResult
-    func begin(_ fault: Fault) -> Period {
-        let period = Period(fault, start: site.now)
+    func begin(_ fault: Fault, flow: UInt16?) -> Period {
+        let period = Period(fault, start: site.now, flow: flow)
         periods.append(period)
         active.append(period)
         site.trace("-- \(Plan.Step.fault(fault))")
@@ -80,7 +85,8 @@ final class FaultInjector {
     private func apply() {
         let (cluster, network) = (site.cluster, site.cluster.network)
         for (index, host) in site.hosts.enumerated() {
-            host.clockError = has(.wrongClock, on: index) ? (index.isMultiple(of: 2) ? 7200 : -7200) : 0
+            host.clockError =
+                site.skippedSeconds + (has(.wrongClock, on: index) ? (index.isMultiple(of: 2) ? 7200 : -7200) : 0)
             for daemon in site.daemons(onHost: index) {
                 let isStalled =
                     has(.stall, on: index) || daemon == Site.entity(ofGateway: index) && has(.stalledGateway, on: index)
@@ -103,8 +109,9 @@ final class FaultInjector {
             }
         }
         networkFaults = active.map(\.fault).filter {
-            $0.kind.isOfNetwork || [.powerLoss, .machineOutage].contains($0.kind)
+            $0.kind.isOfNetwork || $0.kind.isOfMachines || $0.kind == .powerLoss
         }
+        lostFlows = active.compactMap(\.flow)
         network.filter = networkFaults.isEmpty ? nil : { [unowned self] in verdict(on: $0) }
         network.quality =
             site.world.hasRooms || !networkFaults.isEmpty
@@ -133,6 +140,7 @@ final class FaultInjector {
             case .pulledCable where isOfHost, .powerLoss where isOfHost: return .drop
             case .wrongMTU where isOfHost && packet.bytes > Self.largestPacket: return .drop
             case .machineOutage where site.isMachine(packet.from) || site.isMachine(packet.to): return .drop
+            case .lostFlow where lostFlows.contains(packet.flow): return .drop
             case .firewallRejects where isFiltered: verdict = .reject
             case .firewallResets where isFiltered: verdict = .reset
             // The host's own packets arrive, but the answers go to the other machine.

@@ -50,6 +50,7 @@ final class Gateway {
             (try? NVMeListener.parse(listen: [host.address], publicAddresses: [], allowRemote: true)) ?? []
         (configuration.allowRemote, configuration.waitsForSpace) = (true, site.world.waitsForSpace)
         (configuration.loops, configuration.polling) = (site.world.loops, BusyPolling(microseconds: 0))
+        configuration.requestsInFlight = site.world.window
         configuration.predecessor = handed.map(Handover.init)
         let (former, new) = (process, site.kernel.spawn(on: stack))
         site.kernel.pass(handed?.descriptors ?? [], to: new)

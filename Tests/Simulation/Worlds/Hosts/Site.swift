@@ -18,6 +18,10 @@ final class Site {
     private(set) var hosts: [SimulatedHost] = []
     /// The processes on the cluster's hosts. Others are on machines of their own.
     private var hostNumbers: [Entity: Int] = [:]
+    /// By how much the time of day has jumped ahead everywhere.
+    private(set) var skippedSeconds: Int64 = 0
+    /// The host of the administrator's commands.
+    let workstation: SimulatedHost
     private var machineAddresses: [Entity: String] = [:]
 
     init(_ world: World, seed: UInt64, trace: ((String) -> Void)?) throws {
@@ -26,12 +30,13 @@ final class Site {
         (self.world, dice) = (world, Dice(seed: seed))
         cluster = try SimulatedCluster(seed: seed, options: options)
         kernel = Kernel(network: cluster.network, seed: seed ^ 0x6b65_726e)
+        workstation = SimulatedHost(name: "workstation", address: "10.0.2.1", events: cluster.events)
         (cluster.onTrace, cluster.isWorking) = (trace, false)
         for index in 0..<max(world.hosts, world.monitors) { addHost(index) }
         cluster.network.address = { [unowned self] in
-            host(of: $0).map { hosts[$0].address } ?? machineAddresses[$0] ?? "10.0.2.1"
+            host(of: $0).map { hosts[$0].address } ?? machineAddresses[$0] ?? workstation.address
         }
-        cluster.clockError = { [unowned self] in host(of: $0).map { hosts[$0].clockError } ?? 0 }
+        cluster.clockError = { [unowned self] in host(of: $0).map { hosts[$0].clockError } ?? skippedSeconds }
         cluster.poolInspector = { [unowned self] in poolInspector(onHost: $0) }
         nonisolated(unsafe) let site = self
         LoggingSystem.bootstrap { _ in
@@ -53,9 +58,16 @@ final class Site {
     var events: EventQueue { cluster.events }
     /// In microseconds.
     var now: UInt64 { cluster.events.now }
+    /// The seconds since the start, by the hosts' time of day.
+    var wallSeconds: UInt64 { now / 1_000_000 + UInt64(skippedSeconds) }
     var monitors: [Endpoint] { (0..<world.monitors).map(cluster.layout.endpoint(ofMonitor:)) }
 
     func trace(_ line: @autoclosure () -> String) { cluster.trace(line()) }
+
+    func skip(seconds: Int) {
+        skippedSeconds += Int64(seconds)
+        for host in hosts + [workstation] { host.clockError += Int64(seconds) }
+    }
 
     func host(of entity: Entity) -> Int? { hostNumbers[entity] }
     func isMachine(_ entity: Entity) -> Bool { machineAddresses[entity] != nil }

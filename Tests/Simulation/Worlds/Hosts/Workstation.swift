@@ -16,8 +16,7 @@ final class Workstation {
 
     init(_ site: Site) {
         self.site = site
-        let host = SimulatedHost(name: "workstation", address: "10.0.2.1", events: site.events)
-        stack = NetworkStack(.client(host.name), on: host, in: site.cluster.network)
+        stack = NetworkStack(.client(site.workstation.name), on: site.workstation, in: site.cluster.network)
     }
 
     /// Lets time pass until the command has ended, and kills it after the timeout.

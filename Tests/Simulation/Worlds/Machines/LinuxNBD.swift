@@ -34,6 +34,8 @@ final class LinuxNBD: DiskDriver {
 
     var isConnected: Bool { connections.contains(where: \.isOpen) }
 
+    var flows: [UInt16] { connections.compactMap(\.flow) }
+
     func submit(_ request: Request) {
         guard failure == nil else { return request.completion(.lost) }
         let connection = dice.pick(from: connections.filter(\.isOpen))

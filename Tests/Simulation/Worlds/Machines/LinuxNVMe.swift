@@ -32,6 +32,8 @@ final class LinuxNVMe: DiskDriver {
 
     var isConnected: Bool { paths.contains(where: \.isLive) }
 
+    var flows: [UInt16] { (paths.filter { $0 === current } + paths.filter { $0 !== current }).flatMap(\.flows) }
+
     func submit(_ request: Request) {
         guard failure == nil else { return request.completion(.lost) }
         waiting.append(request)

@@ -26,6 +26,7 @@ final class Machine {
     let startTime: UInt64
     /// The objects of its disk, if they are known.
     var layout: DiskLayout?
+    var attachment: Attachment?
     private unowned let site: Site
     private unowned let observer: any RequestObserver
     /// Oldest first.
@@ -46,10 +47,12 @@ final class Machine {
     var name: String { "\(spec.name) (\(spec.client) to \(spec.disk))" }
     var isRunning: Bool { !isStopped && driver.failure == nil }
 
-    /// The hosts whose gateways it uses.
-    var gateways: [Int] { spec.client == .nvme ? Array(0..<site.world.gateways) : [spec.gateway] }
+    /// A command may have cut it off on purpose.
+    var mayFail: Bool { disk.withImage.contains(where: \.mayFail) || attachment?.mayBeRemoved == true }
 
-    private var isOrdered: Bool { spec.overlaps && spec.client != .nvme && spec.connections == 1 }
+    var gateways: [Int] { spec.gateways(in: site.world) }
+
+    private var isOrdered: Bool { spec.overlaps && spec.keepsOrder }
 
     func stop() {
         guard !isStopped else { return }
@@ -60,8 +63,13 @@ final class Machine {
     }
 
     private func submit(_ kind: Request.Kind, _ blocks: Range<Int>, then done: @escaping () -> Void) {
+        submit(kind, blocks, reporting: { _ in done() })
+    }
+
+    /// The result is nil if the machine cannot send the request now.
+    func submit(_ kind: Request.Kind, _ blocks: Range<Int>, reporting done: @escaping (Request.Result?) -> Void) {
         let overlapped = kind == .read ? [] : pending.filter { $0.kind != .read && $0.blocks.overlaps(blocks) }
-        guard isRunning, isOrdered || overlapped.isEmpty else { return site.events.after(1000, done) }
+        guard isRunning, isOrdered || overlapped.isEmpty else { return site.events.after(1000) { done(nil) } }
         for earlier in overlapped { earlier.wasOverlapped = true }
         let request = Request(
             kind, blocks, moment: site.moments.next(), time: site.now, stream: isOrdered ? number : nil)
@@ -69,18 +77,24 @@ final class Machine {
             guard !isStopped else { return }
             observer.ended(request, at: self, result)
             pending.removeAll { $0 === request }
-            done()
+            done(result)
         }
         pending.append(request)
         observer.began(request, at: self)
         driver.submit(request)
     }
 
+    /// Changes that were in flight when its attachment was removed must not be applied later.
+    func noteRemovedAttachment() {
+        guard let removal = attachment?.removal else { return }
+        for request in pending { request.change?.abandon(at: removal) }
+    }
+
     /// Call this every second. While all its programs wait, a machine still reads now and then. Only a segment that it
     /// sends reveals a connection that the gateway's host has forgotten.
     func readIfStuck() {
         guard let newest = pending.last, newest.startTime + Self.stuckMicroseconds < site.now else { return }
-        submit(.read, newest.blocks) {}
+        submit(.read, newest.blocks, then: {})
     }
 
     // MARK: Programs
@@ -118,7 +132,7 @@ final class Machine {
             guard isOrdered, blocks.count > 1 else { return }
             site.events.after(Self.slowMicroseconds) { [self] in
                 guard !isDone else { return }
-                for block in [blocks.lowerBound, blocks.upperBound - 1] { submit(.write, block..<block + 1) {} }
+                for block in [blocks.lowerBound, blocks.upperBound - 1] { submit(.write, block..<block + 1, then: {}) }
             }
         }
         if blocks.contains(where: suspectBlocks.contains) { submit(.read, blocks, then: send) } else { send() }

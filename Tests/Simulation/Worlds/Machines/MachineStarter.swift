@@ -8,7 +8,8 @@ struct MachineStarter {
         struct Setup: Decodable { var disks: [Disk] }
         struct Disk: Decodable { var subsystem: String }
 
-        var nvme: Setup
+        var number: Int
+        var nvme: Setup?
     }
 
     private static let timeoutSeconds: UInt64 = 25
@@ -22,7 +23,7 @@ struct MachineStarter {
     /// Lets time pass until the machine has its disk. Otherwise it fails with the reason.
     func start(_ spec: MachineSpec) -> Result<Machine, Refusal> {
         guard let disk = names[spec.disk] else { return .failure(Refusal("no disk certainly has its name")) }
-        let (number, stack) = site.addMachine()
+        let (number, stack) = site.addMachine(), attachment = spec.holder.map(disk.attach)
         guard let driver = driver(for: spec, disk, number: number, stack) else {
             return .failure(Refusal("it gets no attachment"))
         }
@@ -32,7 +33,9 @@ struct MachineStarter {
             defer { driver.close() }
             return .failure(Refusal(driver.failure ?? "it gets no answer"))
         }
-        return .success(Machine(spec, number: number, using: disk, through: driver, site, observer))
+        let machine = Machine(spec, number: number, using: disk, through: driver, site, observer)
+        machine.attachment = attachment
+        return .success(machine)
     }
 
     struct Refusal: Error, CustomStringConvertible {
@@ -44,25 +47,33 @@ struct MachineStarter {
     private func driver(for spec: MachineSpec, _ disk: DiskModel, number: Int, _ stack: NetworkStack) -> (
         any DiskDriver
     )? {
-        let gateway = gateways[spec.gateway].nbdAddress
+        var admission: Admission?
+        if let holder = spec.holder {
+            let words = ["rbd", "attachment", "add", spec.disk, spec.client == .nvme ? "--nvme=\(holder)" : holder]
+            admission = JSONDecoder.read(ask(words))
+            guard admission != nil else { return nil }
+        }
+        let options = admission.map { ["attachment=\($0.number)"] } ?? []
+        let export = ([spec.disk] + options).joined(separator: "@@")
+        let used = spec.gateways(in: site.world).map { gateways[$0] }
         switch spec.client {
         case .nbd:
-            return LinuxNBD(spec.disk, at: gateway, connections: spec.connections, from: stack, site.events, site.dice)
+            return LinuxNBD(
+                export, at: used[0].nbdAddress, connections: spec.connections, from: stack, site.events, site.dice)
         case .qemu:
-            return QEMUNBD(spec.disk, at: gateway, from: stack, site.events) { [names] in
+            return QEMUNBD(export, at: used[0].nbdAddress, from: stack, site.events) { [names] in
                 let version = names.version
                 return { names.version == version && version.isMultiple(of: 2) && names[spec.disk] === disk }
             }
+        case .device:
+            return MappedDevice(
+                spec.disk, number: number, options: options, at: used.map(\.nbdAddress),
+                timeoutSeconds: spec.timeoutSeconds, from: stack, site)
         case .nvme:
-            let nqn = MachineSpec.hostNQN(spec.nqn)
-            disk.hasAttachments = true
-            guard
-                let admission: Admission = JSONDecoder.read(
-                    ask(["rbd", "attachment", "add", spec.disk, "--nvme=\(nqn)"])),
-                let subsystem = admission.nvme.disks.first?.subsystem
-            else { return nil }
+            guard let subsystem = admission?.nvme?.disks.first?.subsystem else { return nil }
             return LinuxNVMe(
-                subsystem, as: nqn, id: "machine \(number)", at: gateways.map(\.nvmeAddress), from: stack, site.events)
+                subsystem, as: MachineSpec.hostNQN(spec.nqn), id: "machine \(number)", at: used.map(\.nvmeAddress),
+                from: stack, site.events)
         }
     }
 

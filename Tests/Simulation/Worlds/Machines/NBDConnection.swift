@@ -7,7 +7,7 @@ final class NBDConnection {
 
     private static let (optionMagic, requestMagic) = (0x4948_4156_454f_5054, 0x2560_9513)
     private static let (simpleReply, structuredReply) = (0x6744_6698, 0x668e_33ef)
-    private static let (goOption, structuredOption) = (7, 8)
+    private static let (goOption, structuredOption, descriptionInfo) = (7, 8, 2)
 
     private let socket: TCPSocket
     private let export: String
@@ -16,6 +16,8 @@ final class NBDConnection {
     private var lastHandle = 0
     private var pending: [Int: (request: Request, data: [UInt8], error: Int32)] = [:]
     private(set) var geometry: (blocks: Int, isReadOnly: Bool)?
+    /// What a device opens the same disk by, whatever its name is.
+    private(set) var identity = ""
     var onOpen: () -> Void = {}
     /// Gets the reason. It is not called after `close`.
     var onEnd: (String) -> Void = { _ in }
@@ -26,6 +28,8 @@ final class NBDConnection {
     }
 
     var isOpen: Bool { phase == .transmission }
+    var isOpening: Bool { phase == .greeting || phase == .options }
+    var flow: UInt16? { socket.flow }
 
     /// The unanswered requests, oldest first.
     var requests: [Request] { pending.sorted { $0.key < $1.key }.map(\.value.request) }
@@ -93,7 +97,7 @@ final class NBDConnection {
     private func sendOptions() {
         var (bytes, request): ([UInt8], [UInt8]) = ([0, 0, 0, 3], [])
         request.append(big: export.utf8.count, 4)
-        request += Array(export.utf8) + [0, 0]
+        request += Array(export.utf8) + [0, 1, 0, UInt8(Self.descriptionInfo)]
         for (option, data) in (isStructured ? [(Self.structuredOption, [])] : []) + [(Self.goOption, request)] {
             for (value, size) in [(Self.optionMagic, 8), (option, 4), (data.count, 4)] {
                 bytes.append(big: value, size)
@@ -113,6 +117,10 @@ final class NBDConnection {
         }
         if type == 3, input.big(20, 2) == 0 {
             geometry = (input.big(22, 8) / Request.blockBytes, input.big(30, 2) & 2 != 0)
+        }
+        if type == 3, input.big(20, 2) == Self.descriptionInfo {
+            identity = String(
+                String(decoding: input[22..<length], as: UTF8.self).split(separator: "; identity ").last ?? "")
         }
         guard type == 1, option == Self.goOption else { return (length, {}) }
         phase = .transmission

@@ -30,6 +30,8 @@ final class NVMePath {
 
     var hasSpace: Bool { requests.count < Self.queueEntries }
 
+    var flows: [UInt16] { [io, admin].compactMap { $0?.flow } }
+
     private func after(_ microseconds: UInt64, _ body: @escaping () -> Void) {
         host.events.after(microseconds) { [self, attempt = generation] in if attempt == generation { body() } }
     }

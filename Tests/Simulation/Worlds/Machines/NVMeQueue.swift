@@ -42,7 +42,7 @@ final class NVMeQueue {
         socket.onChange = { [self] in readInput() }
     }
 
-    var inFlight: Int { pending.count }
+    var flow: UInt16? { socket.flow }
 
     func execute(_ command: Command, then done: @escaping (Completion) -> Void) {
         repeat { lastID = (lastID + 1) & 0xfff } while pending[lastID] != nil

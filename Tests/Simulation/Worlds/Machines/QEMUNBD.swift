@@ -30,6 +30,8 @@ final class QEMUNBD: DiskDriver {
 
     var isConnected: Bool { connection?.isOpen == true }
 
+    var flows: [UInt16] { connection?.flow.map { [$0] } ?? [] }
+
     private func connect() {
         guard failure == nil else { return }
         let (new, isSameDisk) = (makeConnection(), watchName())

@@ -82,6 +82,8 @@ protocol DiskDriver: AnyObject {
     var failure: String? { get }
     /// False while it has no connection for requests.
     var isConnected: Bool { get }
+    /// Those of its connections, by `Packet.flow`.
+    var flows: [UInt16] { get }
     func submit(_ request: Request)
     /// Disconnects in the orderly way if no request is in flight. No request completes afterwards.
     func close()

@@ -20,24 +20,29 @@ final class Circumstances {
     var isEnding = false
     /// When a command on images last ran. It is in the future while one does.
     var lastImageCommand: UInt64 = 0
-    /// The first finding of each symptom.
-    private(set) var findings: [Finding] = []
+    private var symptoms: Set<String> = []
+    /// Gets the first finding of each symptom.
+    private let found: (Finding) -> Void
     /// The faults that began when all PGs were clean.
     private var cleanStarts: [FaultInjector.Period] = []
     private var lastInactive: [PGID: UInt64] = [:]
     private(set) var lastUnclean: UInt64 = 0
 
-    init(_ site: Site, _ faults: FaultInjector) { (self.site, self.faults) = (site, faults) }
+    init(_ site: Site, _ faults: FaultInjector, found: @escaping (Finding) -> Void) {
+        (self.site, self.faults, self.found) = (site, faults, found)
+    }
 
     var now: UInt64 { site.now }
     var map: OSDMap { site.cluster.newestMap }
+
+    func machine(named name: String) -> Machine? { machines.last { $0.spec.name == name } }
 
     func ago(seconds: UInt64) -> UInt64 { now - min(now, seconds * Self.second) }
 
     func report(_ oracle: Finding.Oracle, _ symptom: String, _ detail: @autoclosure () -> String) {
         let finding = Finding(oracle, symptom, "at \(now / Self.second) s, \(detail())")
-        guard !findings.contains(where: { $0.symptom == finding.symptom }) else { return }
-        findings.append(finding)
+        guard symptoms.insert(finding.symptom).inserted else { return }
+        found(finding)
         site.trace("!! \(finding)")
     }
 
@@ -60,7 +65,9 @@ final class Circumstances {
     // MARK: Faults
 
     func begin(_ fault: Fault) {
-        let (wasClean, period) = (isClean, faults.begin(fault))
+        let flows = fault.kind == .lostFlow ? machine(named: fault.machine)?.driver.flows ?? [] : []
+        let flow = flows.isEmpty ? nil : flows[fault.connection % flows.count]
+        let (wasClean, period) = (isClean, faults.begin(fault, flow: flow))
         if wasClean { cleanStarts.append(period) }
         guard fault.kind == .handover else { return }
         for machine in machines where machine.gateways.contains(fault.host) {

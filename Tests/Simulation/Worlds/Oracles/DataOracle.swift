@@ -6,29 +6,26 @@ final class DataOracle: RequestObserver {
     private let run: Circumstances
     /// By stamp.
     private var writes: [UInt64: (request: Request, machine: Machine)] = [:]
-    /// For each disk, the machines that have written to it in turn. Each began a write after its predecessor's first had ended.
-    private var turns: [ObjectIdentifier: [(machine: Machine, since: Int)]] = [:]
-    /// The machines that have tried to write.
-    private var writers: [Machine] = []
+    private let writers: WriterOracle
     private(set) var completedRequests = 0
 
-    init(_ run: Circumstances) { self.run = run }
+    init(_ run: Circumstances) { (self.run, writers) = (run, WriterOracle(run)) }
 
     func began(_ request: Request, at machine: Machine) {
         guard let change = request.change else { return machine.disk.history.beginRead(at: request.moment) }
         machine.disk.history.write(request.stamp, to: request.blocks, by: change)
         writes[UInt64(request.moment)] = (request, machine)
-        if !writers.contains(where: { $0 === machine }) { writers.append(machine) }
+        writers.began(change, at: machine)
     }
 
     func ended(_ request: Request, at machine: Machine, _ result: Request.Result) {
         let moment = run.site.moments.next()
+        if let change = request.change { writers.ended(change, at: machine, result, moment: moment) }
         switch result {
         case .done(let bytes):
             completedRequests += 1
             request.change?.acknowledge(at: moment)
-            request.kind == .read
-                ? check(bytes, of: request, at: machine, until: moment) : checkWriter(machine, request, at: moment)
+            if request.kind == .read { check(bytes, of: request, at: machine, until: moment) }
         case .failed, .lost:
             if case .failed(let errno) = result {
                 checkError(errno, of: request, at: machine)
@@ -86,6 +83,11 @@ final class DataOracle: RequestObserver {
             return (.bytes, "a handover puts a change over a later one that overlaps it")
         }
         if run.hasOccurred(.duplicateAddress) { return (.bytes, Self.staleRead) }
+        if let write = sources.first(where: \.request.wasRepeated) {
+            return (
+                .bytes, "a change that a machine with \(write.machine.spec.client) has repeated replaces a later one"
+            )
+        }
         return (.bytes, disk.image == nil ? "no write explains a read" : "no write explains a read of a snapshot")
     }
 
@@ -102,35 +104,11 @@ final class DataOracle: RequestObserver {
             reply)
     }
 
-    // MARK: Writers
-
-    private func checkWriter(_ machine: Machine, _ request: Request, at moment: Int) {
-        var turns = self.turns[ObjectIdentifier(machine.disk), default: []]
-        guard turns.last.map({ $0.machine !== machine && $0.since < request.moment }) ?? true else { return }
-        turns = turns.suffix(3) + [(machine, moment)]
-        self.turns[ObjectIdentifier(machine.disk)] = turns
-        // A displaced machine may return once its successor has gone. Then that one must stay away.
-        guard turns.count == 4, turns[0].machine === turns[2].machine, turns[1].machine === machine,
-            !machine.disk.mayBeShared,
-            !machine.disk.mayFail
-        else { return }
-        let other = turns[0].machine
-        let haveOneNQN = [machine, other].allSatisfy { $0.spec.client == .nvme && $0.spec.nqn == machine.spec.nqn }
-        run.report(
-            .identity, "two machines \(haveOneNQN ? "with one NQN " : "")write in turns",
-            "\(other.name) and \(machine.name)")
-    }
-
     // MARK: Errors
 
-    private func mayBeDisplaced(_ machine: Machine) -> Bool {
-        writers.contains { $0 !== machine && $0.disk === machine.disk }
-            || machine.disk.hasAttachments && machine.spec.client != .nvme
-    }
-
     private func checkLoss(at machine: Machine) {
-        guard !machine.isStopped, !run.isDisrupted, !run.mayLackSpace, !mayBeDisplaced(machine),
-            !machine.disk.withImage.contains(where: \.mayFail),
+        guard !machine.isStopped, !run.isDisrupted, !run.mayLackSpace, !writers.mayBeDisplaced(machine),
+            !machine.mayFail,
             run.faults.periods(withEffectSince: machine.startTime).allSatisfy({ $0.fault.kind == .handover })
         else { return }
         run.report(
@@ -139,8 +117,8 @@ final class DataOracle: RequestObserver {
 
     private func checkError(_ errno: Int32, of request: Request, at machine: Machine) {
         let disk = machine.disk
-        guard !run.isDisrupted, !disk.withImage.contains(where: \.mayFail), !(errno == ENOSPC && run.mayLackSpace),
-            !(mayBeDisplaced(machine) && [EPERM, ESHUTDOWN].contains(errno))
+        guard !run.isDisrupted, !machine.mayFail, !(errno == ENOSPC && run.mayLackSpace),
+            !(writers.mayBeDisplaced(machine) && WriterOracle.isRefusal(errno))
         else { return }
         let detail = "\(request.kind) of \(request.blocks) at \(machine.name)"
         if disk.wasRenamed, disk.image?.wasMigrated == true {

@@ -67,7 +67,7 @@ final class HealthOracle {
         let faults = run.faults.periods(withEffectSince: oldest)
         let limit = faults.isEmpty ? Self.waitLimits.calm : Self.waitLimits.troubled
         // Nobody can know of a request that TCP still holds back, or of a machine whose disk was taken away.
-        guard oldest < run.ago(seconds: limit), !machine.disk.withImage.contains(where: \.mayFail),
+        guard oldest < run.ago(seconds: limit), !machine.mayFail,
             !run.faults.periods(withEffectSince: run.ago(seconds: limit)).contains(where: {
                 machine.gateways.contains(where: $0.fault.separatesMachines)
             })
@@ -111,7 +111,8 @@ final class HealthOracle {
             .powerLoss,
             .stall, .hangingDisk, .deadOSD, .twoDeadOSDs, .deadGateway, .stalledGateway:
             return true
-        case .packetLoss, .fullDisk, .stoppedGateway, .handover, .machineOutage, .brokenConnection: return false
+        case .packetLoss, .fullDisk, .stoppedGateway, .handover, .machineOutage, .lostFlow, .brokenConnection:
+            return false
         }
     }
 

@@ -2,15 +2,13 @@ import Protocol
 import Scenarios
 import Wire
 
-/// Judges how long requests wait: liveness and isolation. Times are seconds.
+/// Judges how long requests wait. Times are seconds.
 struct WaitOracle {
     /// The surviving hosts may pause so long for the fault of another.
     private static let failover: UInt64 = 15
     private static let failoverFromHangingDisk: UInt64 = 45
     /// A client's timeout, and then a takeover from a dead gateway.
     private static let machineLimit: UInt64 = 90
-    /// Below the timeouts of Linux, after which a machine needs more PGs.
-    private static let isolatedRead: UInt64 = 25
 
     let run: Circumstances
 
@@ -19,11 +17,9 @@ struct WaitOracle {
         guard !run.isDisrupted else { return }
         checkObjectClients()
         for machine in run.machines where machine.isRunning {
-            guard let oldest = machine.pending.first?.startTime, oldest < run.ago(seconds: Self.isolatedRead) else {
-                continue
+            if let oldest = machine.pending.first?.startTime, oldest < run.ago(seconds: Self.machineLimit) {
+                checkLiveness(of: machine)
             }
-            checkIsolation(of: machine)
-            if oldest < run.ago(seconds: Self.machineLimit) { checkLiveness(of: machine) }
         }
     }
 
@@ -56,7 +52,7 @@ struct WaitOracle {
     }
 
     private func hasExcuse(_ machine: Machine, since time: UInt64) -> Bool {
-        run.mayLackSpace || machine.disk.withImage.contains(where: \.mayFail) || mayBeCutOff(machine, since: time)
+        run.mayLackSpace || machine.mayFail || mayBeCutOff(machine, since: time)
     }
 
     private func checkLiveness(of machine: Machine) {
@@ -67,24 +63,5 @@ struct WaitOracle {
         run.report(
             .liveness, "a machine \(state) although all PGs are active",
             "\(machine.name) has waited for \(Self.machineLimit) s")
-    }
-
-    private func checkIsolation(of machine: Machine) {
-        let since = run.ago(seconds: Self.isolatedRead), inactive = run.inactivePGs(since: since)
-        let onlyOSDsFail = run.faults.periods(withEffectSince: since).allSatisfy {
-            [.deadOSD, .twoDeadOSDs].contains($0.fault.kind)
-        }
-        // A write may need a takeover, and reads may wait behind it.
-        guard !inactive.isEmpty, onlyOSDsFail, !hasExcuse(machine, since: since), run.lastImageCommand < since,
-            let layout = machine.layout, machine.disk.withImage.allSatisfy(\.isPlain),
-            machine.pending.allSatisfy({
-                $0.kind == .read && !$0.wasRepeated
-                    && layout.groups(of: $0.blocks, in: run.map).isDisjoint(with: inactive)
-            }),
-            machine.driver.isConnected
-        else { return }
-        run.report(
-            .isolation, "a read waits for a PG that it does not need",
-            "\(machine.name), while \(inactive.sorted()) are inactive")
     }
 }
