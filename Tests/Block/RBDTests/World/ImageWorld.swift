@@ -18,7 +18,6 @@ final class ImageWorld: @unchecked Sendable {
 
     private struct Notice {
         var object: ObjectID
-        var payload: Bytes
         var awaited: [Watcher]
         var result = NotifyResult()
         var answer: (Int32, [Bytes]) -> Void
@@ -36,8 +35,6 @@ final class ImageWorld: @unchecked Sendable {
     var delaysBlocklists = false
     private var delayedBlocklist: [UInt64: (hosts: Set<String>, groups: Set<UInt32>)] = [:]
     var level = FormatLevel.oldest
-    /// Seconds that the wall clock has jumped ahead.
-    var skippedSeconds = 0
     /// Called with each request that has changed an object, or has found nothing to remove.
     var onChange: (ObjectName, [ObjectOperation]) -> Void = { _, _ in }
     /// When watches were renewed last.
@@ -70,7 +67,7 @@ final class ImageWorld: @unchecked Sendable {
     /// No two readings are equal, as with a real clock.
     var timestamp: Timestamp {
         Timestamp(
-            seconds: UInt32(1_000_000 + skippedSeconds + time.now / 1000),
+            seconds: UInt32(1_000_000 + time.now / 1000),
             nanoseconds: UInt32(time.now % 1000 * 1_000_000 + time.nextReading() % 1_000_000))
     }
     /// The names of all objects, sorted.
@@ -187,8 +184,8 @@ final class ImageWorld: @unchecked Sendable {
             }
             return answer(Errno.blocklisted, [])
         }
-        if case .notify(let payload, let timeout)? = steps.first {
-            return notify(id, payload, Int(timeout), answer)
+        if case .notify(_, let timeout)? = steps.first {
+            return notify(id, Int(timeout), answer)
         }
         if case .acknowledge(let number, let cookie, let payload)? = steps.first {
             acknowledge(number, instance, cookie, payload)
@@ -258,11 +255,10 @@ final class ImageWorld: @unchecked Sendable {
         }
     }
 
-    private func notify(_ id: ObjectID, _ payload: Bytes, _ timeout: Int, _ answer: @escaping (Int32, [Bytes]) -> Void)
-    {
+    private func notify(_ id: ObjectID, _ timeout: Int, _ answer: @escaping (Int32, [Bytes]) -> Void) {
         guard let object = objects.objects[id] else { return answer(Errno.noEntry, []) }
         let number = nextNumber()
-        notices[number] = Notice(object: id, payload: payload, awaited: object.watchers, answer: answer)
+        notices[number] = Notice(object: id, awaited: object.watchers, answer: answer)
         for watcher in object.watchers { sendNotification(number, watcher.cookie) }
         time.after(timeout) { [self] in settle(number) { _ in true } }
         settle(number) { _ in false }
@@ -270,22 +266,18 @@ final class ImageWorld: @unchecked Sendable {
 
     private func sendNotification(_ number: UInt64, _ cookie: UInt64) {
         // The session may have ended. The next renewal resends the notification.
-        guard !oneIn(8), let object = notices[number]?.object, let payload = notices[number]?.payload,
+        guard !oneIn(8), let object = notices[number]?.object,
             let (host, instance) = watchers[cookie], !host.isDead
         else {
             return
         }
         carry(host, 2 * Int(Pool.stableModulo(object.hash, Self.groups)) + 1) { [self] in
             // A watch without a listener sends an empty acknowledgement.
-            var answer = Bytes.empty
             if let disk = host.disks[cookie], disk.info.headerObject == object.name {
-                guard let request = ClientRequest(payload), let served = disk.onClientRequest?(request) else {
-                    return disk.image.headerChanged(notification: number)
-                }
-                answer = served.encoded
+                return disk.image.headerChanged(notification: number)
             }
             send(
-                [.acknowledge(notification: number, cookie: cookie, payload: answer)], on: object.name, .head,
+                [.acknowledge(notification: number, cookie: cookie, payload: .empty)], on: object.name, .head,
                 from: host,
                 as: instance
             ) { _, _ in }

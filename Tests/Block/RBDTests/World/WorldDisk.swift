@@ -20,8 +20,6 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
     private(set) var cookie: UInt64
     let user: ImageUser
     var seat: String { user.seat }
-    var onClientRequest: ((ClientRequest) -> ServedClients)?
-    var onSuperseded: () -> Void = {}
     private(set) var image: Image<WorldDisk, Reply>!
     /// True if no more writes are possible: the client was blocklisted, lost the image or ended, or the image was
     /// removed.
@@ -131,13 +129,13 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
     }
 
     /// Closes the image. After an unclean close, the user may reconnect.
-    func close(closedCleanly: Bool = true, wasDropped: Bool = false) async {
+    func close(closedCleanly: Bool = true) async {
         guard !host.isDead, !hasEnded else { return }
         precondition(outstanding == 0)
         await withCheckedContinuation { continuation in
             closing = continuation
             leftAt = closedCleanly ? 0 : UInt64(world.timestamp.seconds)
-            image.close(leftAt: leftAt, wasDropped: wasDropped)
+            image.close(leftAt: leftAt)
             world.time.after(Int(ClientLimits.administrativeSeconds) * 1000) { [self] in
                 guard closing != nil else { return }
                 next = nil
@@ -245,10 +243,6 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
                 }
             world.note("\(host.name) takes \(id) as \(cookie): \(end)")
             guard !host.isDead, id == info.id, cookie == self.cookie else { return }
-            if end == .superseded {
-                world.count("a connection was superseded")
-                onSuperseded()
-            }
             image.takeoverEnded(end)
         }
     }

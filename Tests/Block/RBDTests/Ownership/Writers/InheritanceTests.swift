@@ -69,22 +69,4 @@ import Wire
         }
         #expect(failure == nil)
     }
-
-    @Test(arguments: [false, true]) func displacedClientStaysOut(_ ownerLeaves: Bool) {
-        let failure = WriterStory(seed: 1).run { story in
-            let (one, two) = (story.gateway(on: "one"), story.gateway(on: "two"))
-            let old = story.client(.plain(connections: 2), on: "10.0.0.7", at: one)
-            let new = story.client(.plain(connections: 1), on: "10.0.0.8", at: two)
-            for client in [old, new] { await client.write() }
-            if ownerLeaves { new.disconnect() }
-            await one.handOver(after: 1000)
-            await story.passADay()
-            if !ownerLeaves {
-                old.failOver()
-                await story.pass(seconds: 5)
-            }
-            #expect(await !old.write())
-        }
-        #expect(failure == nil)
-    }
 }
