@@ -79,6 +79,12 @@ package struct Fault: TextRecord {
     /// The hosts that it affects directly.
     package var hosts: [Int] { kind.isOfMachines ? [] : kind.hasOtherHost ? [host, other] : [host] }
 
+    /// For how long it may still delay requests when it has ended. TCP waits up to as long as an outage has lasted.
+    package var backoffSeconds: Int {
+        let keepsLinks: [Kind] = [.slowDisk, .hangingDisk, .deadOSD, .twoDeadOSDs, .deadMonitor, .wrongClock]
+        return min(seconds, keepsLinks.contains(kind) ? 10 : 120)
+    }
+
     /// Whether it keeps machines from the gateway of this host.
     package func separatesMachines(from host: Int) -> Bool {
         let harmless: [Kind] = [

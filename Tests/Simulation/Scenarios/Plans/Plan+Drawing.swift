@@ -35,7 +35,7 @@ extension World {
         (hosts, osdsPerHost) = dice.pick((3, 1), (3, 1), (3, 1), (3, 2), (4, 1), (4, 1), (5, 1))
         if level > 10, dice.chance(percent: 7) { (hasRooms, hosts, osdsPerHost, monitors) = (true, 4, 1, 5) }
         if dice.chance(percent: 10) { diskMebibytes = dice.pick(24, 40) }
-        claimsRotation = dice.chance(percent: 50)
+        claimsRotation = dice.chance(percent: 70)
         (gateways, loops) = (dice.pick(1, 2, 2, 3), dice.pick(1, 1, 2))
         (waitsForSpace, socketKibibytes) = (dice.chance(percent: 30), dice.pick(32, 1024, 1024))
         window = dice.pick(4, 8, 32, window)

@@ -3,10 +3,12 @@ import Simulation
 /// Draws the steps of a world with images: pools, images and machines, and then episodes of faults and commands.
 final class StepDrawing {
     private static let machines = ["m0", "m1", "m2", "m3", "m4"]
-    /// The kinds that a cluster cannot mend keep requests in flight. That matters to most other steps, so they are
-    /// more frequent. So is the cut, because its effect depends on which two hosts it meets.
+    /// Worlds without images have the clean faults. So these prefer the partial ones, and those that keep requests in flight.
     private static let faultMix =
-        Fault.Kind.allCases + [.twoDeadOSDs, .lostFlow, .slowDisk, .cut].flatMap { [$0, $0] }
+        Fault.Kind.allCases
+        + [.cut, .firewallRejects, .firewallResets, .duplicateAddress, .slowDisk, .lostFlow, .twoDeadOSDs].flatMap {
+            [$0, $0, $0]
+        }
 
     private let world: World
     private let dice: Dice
@@ -14,8 +16,7 @@ final class StepDrawing {
     /// Without any, the world has many more commands.
     private let faults: [Fault.Kind]
     private let clients: [MachineSpec.Client]
-    /// The load that accompanies some faults: many small reads, several large writers, or a deep queue of large reads.
-    private let burst: (programs: Int, pause: Int, blocks: Int, writes: Int)
+    /// How often a load accompanies a fault that does not need one.
     private let burstPercent: Int
     /// Gateways are upgraded all the time.
     private let hasHandovers: Bool
@@ -24,6 +25,8 @@ final class StepDrawing {
     /// Machines from one template have one NQN.
     private let nqns: Int
     private var started: [MachineSpec] = []
+    /// The names of those whose programs write.
+    private var writers: Set<String> = []
     private var steps: [Plan.Step] = []
 
     init(_ world: World, _ commands: CommandCatalog, _ dice: Dice) {
@@ -34,8 +37,7 @@ final class StepDrawing {
         let all: [MachineSpec.Client] =
             world.level > 10 ? [.nbd, .nbd, .qemu, .device, .nvme, .nvme] : [.nbd, .nbd, .qemu]
         clients = dice.chance(percent: 70) ? all : [dice.pick(from: all)]
-        burst = dice.pick((4, 80, 1, 10), (8, 250, 16, 100), (8, 250, 16, 100), (100, 20_000, 128, 0))
-        (burstPercent, hasHandovers) = (dice.pick(0, 20, 60), dice.chance(percent: 40))
+        (burstPercent, hasHandovers) = (dice.pick(0, 0, 40), dice.chance(percent: 40))
         (sharing, nqns) = ((dice.pick(0, 0, 20, 60), dice.chance(percent: 40)), dice.pick(1, 1, 2))
     }
 
@@ -120,6 +122,7 @@ final class StepDrawing {
         }
         add(.start(machine))
         add(.load(load))
+        if isSnapshot || load.writePercent == 0 { writers.remove(name) } else { writers.insert(name) }
         started = started.filter { $0.name != name } + [machine]
         wait(dice.pick(100, 3000))
     }
@@ -131,40 +134,55 @@ final class StepDrawing {
                 add(
                     isInterrupted
                         ? .interrupt(milliseconds: dice.number(in: 1...dice.pick(10, 60)), words) : .run(words))
-                wait(dice.pick(0, 200, 2000))
+                wait(dice.pick(0, 0, 200, 200, 1000))
             }
         }
+    }
+
+    /// One that writes, if there is any.
+    private func busyMachine() -> MachineSpec {
+        let busy = started.filter { writers.contains($0.name) }
+        return dice.pick(from: busy.isEmpty ? started : busy)
     }
 
     private func fault() -> Fault {
         var fault = Fault()
         fault.kind = dice.pick(from: faults)
         if fault.kind == .lostFlow {
-            (fault.machine, fault.connection) = (dice.pick(from: started).name, dice.pick(0, 0, 1))
+            (fault.machine, fault.connection) = (busyMachine().name, dice.pick(0, 0, 1))
         } else if !fault.kind.isOfMachines {
             fault.host =
-                fault.kind.isOfGateway ? dice.pick(from: started).gateway : dice.number(in: 0...world.hosts - 1)
+                fault.kind.isOfGateway ? busyMachine().gateway : dice.number(in: 0...world.hosts - 1)
         }
         if fault.kind.hasOtherHost { fault.other = (fault.host + dice.number(in: 1...world.hosts - 1)) % world.hosts }
         fault.restartsOSDs = fault.kind.isOfNetwork && dice.chance(percent: 25)
         // Shorter than most timeouts, beyond those of clients, and beyond those of health.
         if ![.handover, .brokenConnection].contains(fault.kind) {
             fault.seconds = dice.number(
-                in: dice.chance(percent: 4) ? 100...300 : dice.pick(1...8, 8...30, 30...50, 38...50, 75...85))
+                in: dice.chance(percent: 2) ? 100...300 : dice.pick(1...8, 8...30, 32...45, 38...45, 38...45, 72...80))
         }
         return fault
     }
 
+    /// A disk's speed matters only under writes, and the limits of queues only while requests wait.
+    private func burst(for kind: Fault.Kind) -> (programs: Int, pause: Int, blocks: Int, writes: Int)? {
+        let (small, largeWrites, deepQueue) = ((4, 80, 1, 30), (8, 250, 16, 100), (100, 20_000, 32, 0))
+        return switch kind {
+        case .slowDisk: dice.pick(small, largeWrites, largeWrites, largeWrites)
+        case .deadOSD, .twoDeadOSDs: dice.pick(nil, largeWrites, deepQueue, deepQueue)
+        default: dice.chance(percent: burstPercent) ? dice.pick(small, largeWrites, deepQueue) : nil
+        }
+    }
+
     private func addEpisode() {
-        addCommands(atMost: faults.isEmpty ? 20 : 3)
+        addCommands(atMost: faults.isEmpty ? 50 : 3)
         if dice.chance(percent: 40) { addMachine(dice.pick(from: Self.machines)) }
         if dice.chance(percent: 10) { add(.stop(dice.pick(from: Self.machines))) }
         guard !faults.isEmpty else { return wait(3000) }
         let first = fault()
-        // A disk's speed matters only under load.
-        if dice.chance(percent: first.kind == .slowDisk ? 80 : burstPercent) {
+        if let burst = burst(for: first.kind) {
             var load = Load()
-            (load.machine, load.seconds) = (dice.pick(from: started).name, min(first.seconds, 50) + 4)
+            (load.machine, load.seconds) = (busyMachine().name, min(first.seconds, 50) + 4)
             (load.programs, load.pauseMilliseconds, load.blocks, load.writePercent) = burst
             add(.load(load))
             wait(2000)
@@ -178,7 +196,7 @@ final class StepDrawing {
             if dice.chance(percent: 70) { add(.fault(fault())) } else { addCommands(atMost: 2) }
         }
         // After the longest pause, TCP has recovered, and the next fault is judged alone.
-        let recovery = (min(first.seconds, 120) + 3) * 1000
+        let recovery = (first.backoffSeconds + 3) * 1000
         wait(rest + dice.pick(1000, 10_000, recovery, recovery))
     }
 }

@@ -16,9 +16,9 @@ final class FaultInjector {
             (self.fault, self.start, self.flow) = (fault, start, flow)
         }
 
-        /// Whether it may still have delayed something at that time. TCP waits up to as long as an outage has lasted.
+        /// Whether it may still have delayed something at that time.
         func hasEffect(since time: UInt64) -> Bool {
-            end.map { $0 + min($0 - start, 120_000_000) + 1_000_000 >= time } ?? true
+            end.map { $0 + UInt64(fault.backoffSeconds + 1) * 1_000_000 >= time } ?? true
         }
     }
 

@@ -12,12 +12,14 @@ final class SpaceOracle {
     private let run: Circumstances
     private var query: UInt64?
     private var lastChange: (epoch: Epoch?, time: UInt64) = (nil, 0)
+    private var lastEpoch: (epoch: Epoch?, time: UInt64) = (nil, 0)
     private var last: SpaceReport?
 
     init(_ run: Circumstances) { self.run = run }
 
     /// Call this every second.
     func check() {
+        if run.map.epoch != lastEpoch.epoch { lastEpoch = (run.map.epoch, run.now) }
         if let number = query {
             guard let reply = run.site.cluster.takeReply(number) else { return }
             if let report = try? SpaceReport(json: reply.output) {
@@ -52,8 +54,9 @@ final class SpaceOracle {
         }
     }
 
-    /// For a clean cluster in which nothing has changed for some seconds.
+    /// For a clean cluster in which no data has changed for some seconds.
     func checkAtRest() {
+        guard lastEpoch.time < run.ago(seconds: 5) else { return }
         for (pool, stats) in pools(of: last) where pool.erasure == nil && pool.id != SimulatedCluster.pool {
             guard let (objects, allocated) = run.site.cluster.contents(of: pool, withSpace: true) else { continue }
             let detail =
