@@ -13,12 +13,11 @@ from harness.debian import Container, build_package
 from harness.disks import NBDClient
 from harness.osd_disks import new_disk
 from harness.processes import wait_until
+from harness.services import SMALL, start_cluster, start_writer
 from harness.vhost_user import MappedDisks, is_served
-from harness.writers import Machine
 
 pytestmark = [pytest.mark.soak("services"), pytest.mark.timeout(900)]
 
-SMALL = ("--journal-size", "64M")
 SERVICES = {"nacre-nbd", "nacre-backup", "nacre-mirror", "nacre-mds"}
 SMART = {
     "model_name": "Example NVMe",
@@ -28,29 +27,9 @@ SMART = {
 }
 
 
-def start_cluster(workspace, hosts, package, journal=SMALL):
-    """Three hosts with a disk each. `sdb` is the loop device of a host's disk."""
-    systems = [Container(workspace, host, package) for host in hosts]
-    for system in systems:
-        system.sdb = system.plug_new("sdb")
-        if not journal:
-            (system.root / "etc/default/nacre").write_text("")
-        place = ("--mon-listen", system.address) if system is systems[0] else ("--join", systems[0].invite())
-        system.nacre("up", "--setup", *journal, *place, "--osd-disk", "/dev/sdb")
-        system.systemctl("enable", "--now", "nacre")
-    wait_until("three monitors vote", lambda: len(systems[0].nacre.json("quorum_status")["quorum_names"]) == 3)
-    systems[0].wait_until_healthy()
-    return systems
-
-
 @pytest.fixture
 def systems(workspace, hosts, package):
     return start_cluster(workspace, hosts, package)
-
-
-def start_writer(system):
-    system.nacre("rbd", "create", "--size", "16M", system.name)
-    return Machine(system.host.run, system.socket, f"rbd/{system.name}")
 
 
 @pytest.mark.core
