@@ -107,6 +107,27 @@ def restore(a):
         images.add_image(a, name, fitting[-1].data)
 
 
+@deck.add("(abandoned backup)")
+def abandon_backup(a):
+    """What an interrupted backup leaves must disturb neither later backups nor the removal of the image."""
+    (target, place), (spec, _) = some_target(a), images.some_view(a)
+    a.command = "backup create"
+    a.interrupt(QUIET, spec, "--to", target, "--as", "abandoned")
+    a.command = "backup rm"
+    a.run(QUIET, target, spec.partition("@")[0], "--at", "abandoned")
+    a.backups.check(place)
+
+
+@deck.add("(abandoned restore)")
+def abandon_restore(a):
+    (target, choice, _), name = some_backup(a), images.new_name(a)
+    if not images.find(a, name):
+        a.command = "backup restore"
+        a.interrupt(QUIET, target, *choice, "--as", f"{POOL}/{name}")
+        a.command = "rbd rm"
+        a.run(QUIET, f"{POOL}/{name}")
+
+
 @deck.add("backup export", weight=2)
 def export(a):
     (target, choice, fitting), path = some_backup(a), a.files.destination()

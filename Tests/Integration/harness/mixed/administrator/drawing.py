@@ -7,7 +7,6 @@ import signal
 import time
 
 from ...processes import FAILURES
-from .lists import KNOWN_FAILURES
 
 # The share of the repeatable commands that are interrupted first.
 INTERRUPTED = 0.3
@@ -44,7 +43,7 @@ class Administrator:
     def __init__(self, workspace, host, deck, seed):
         self.workspace, self.host, self.deck = workspace, host, deck
         self.random = random.Random(seed)
-        self.command, self.step = None, 0
+        self.command, self.step, self.last_interruption = None, 0, None
         self.durations = {}
         self.outcomes = collections.defaultdict(collections.Counter)
         self.log = workspace.logs / "commands.txt"
@@ -75,10 +74,6 @@ class Administrator:
         fitting = list(fitting)
         return self.pick(*(fitting if fitting and self.chance(0.85) else everything))
 
-    def avoids(self, failure):
-        """Whether this fault is known. The step then keeps clear of it."""
-        return failure in KNOWN_FAILURES
-
     # Commands
 
     def note(self, text):
@@ -94,7 +89,9 @@ class Administrator:
         delay = self.random.uniform(0.2, 1) * self.durations.get(self.command, USUAL_DURATION)
         timeout = ("timeout", "--preserve-status", "--signal", name, f"{delay:.3f}")
         result = self.host.attempt(*timeout, self.program, *self.command.split(), *arguments, text=False)
-        self.note(f"{self.command} gets SIG{name} after {delay:.3f} s: exit status {result.returncode}")
+        self.last_interruption = self.step
+        line = " ".join(map(str, (self.command, *arguments)))
+        self.note(f"{line} gets SIG{name} after {delay:.3f} s: exit status {result.returncode}")
         assert result.returncode not in CRASHES, f"{self.command} has crashed: {result.stderr}"
         if result.returncode in (-signal.SIGKILL, 128 + signal.SIGKILL, 128 + signal.SIGINT):
             self.outcomes[self.command]["interrupted"] += 1

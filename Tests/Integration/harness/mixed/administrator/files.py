@@ -42,6 +42,8 @@ class Files(dict):
         if not fitting():
             self.a.perform(producer)
         path = self.a.mostly(fitting(), self.paths)
+        if is_of(file := self.get(path), *WITH_END) and self.a.chance(0.15):
+            self.write(path, f"cut {file.kind}", file.data[: int(len(file.data) * self.a.random.uniform(0.6, 0.99))])
         return path, self.get(path)
 
     def destination(self, *kept):
@@ -75,11 +77,3 @@ def is_of(file, *kinds):
 def new_file(a):
     pieces = [a.pick(a.random.randbytes, bytes)(a.pick(512, 4096, 70_144, 1 << 20)) for _ in range(3)]
     a.files.write(a.files.destination(), "raw", a.random.randbytes(512) + b"".join(pieces))
-
-
-@deck.add("(cut file)", weight=2)
-def cut_file(a):
-    if paths := [path for path, file in a.files.items() if file.kind in WITH_END]:
-        path = a.pick(*paths)
-        file = a.files[path]
-        a.files.write(path, f"cut {file.kind}", file.data[: int(len(file.data) * a.random.uniform(0.6, 0.99))])

@@ -1,6 +1,7 @@
 """Steps that move images to and from files, and those that let names change their meaning."""
 
 from ...disks import KIB, MIB
+from ...processes import wait_until
 from ..model import Image, assert_equal
 from .diffs import Diff
 from .drawing import Deck
@@ -71,6 +72,20 @@ def scribble(a, image):
             else:
                 handle.discard(offset, length)
             image.write(offset, data)
+
+
+def remove_leftover_snapshots(a):
+    """The next export removes the snapshot from which a killed command has read."""
+
+    def is_clean(image):
+        with a.session.opened(image, read_only=True) as handle:
+            is_left = any(each["name"].startswith(".copy.") for each in handle.list_snaps())
+        if is_left:
+            a.note(f"an export removes the leftover snapshot of {image}")
+            a.cluster.content(f"{POOL}/{image}")
+        return not is_left
+
+    wait_until("no snapshot is left over", lambda: all(map(is_clean, a.model.images)))
 
 
 def adopt_diff(a, path):

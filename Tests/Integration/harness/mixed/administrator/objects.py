@@ -152,7 +152,10 @@ def watch(a):
 
 @deck.add("rados set-alloc-hint")
 def hint(a):
-    run(a, some_object(a)[0], 4096, 4096)
+    """As in Ceph, this creates the object."""
+    name = some_object(a)[0]
+    run(a, name, 4096, 4096, succeeds=True)
+    a.objects.made(name)
 
 
 @deck.add("rados exec")

@@ -14,6 +14,7 @@ from ...writers import Writer
 from ..session import Session
 from . import backups, daemons, files, images, objects, settings
 from .drawing import Administrator, Deck
+from .lists import KNOWN_FAILURES
 
 DECK = Deck(files.deck, images.deck, backups.deck, objects.deck, settings.deck, daemons.deck)
 
@@ -72,6 +73,8 @@ class FileAdministrator(LoopbackAdministrator):
 
     def check(self):
         super().check()
+        if "leftover snapshot" in KNOWN_FAILURES and self.last_interruption == self.step:
+            images.remove_leftover_snapshots(self)
         self.files.check()
         self.session.check(*self.model.images)
         self.objects.check()
