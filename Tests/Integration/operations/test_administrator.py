@@ -8,7 +8,7 @@ from harness.mixed.administrator import described, in_containers, on_loopback
 from harness.mixed.administrator.lists import NOT_DRAWN, NOT_SIMULATED, is_below
 from harness.services import start_cluster
 
-SHORT_WALK = 50
+SHORT_WALK = 40
 
 # Each step has its own limit.
 pytestmark = pytest.mark.timeout(0)
