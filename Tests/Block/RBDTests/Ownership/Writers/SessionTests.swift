@@ -45,9 +45,10 @@ import Wire
             let disk = try await WorldDisk.open("x", in: WorldHost("one", in: story.world), as: user)
             #expect(await Self.write(disk) == [.done])
             story.world.cut(disk.host, for: 40_000)
-            let write = story.world.time.begin { await Self.write(disk) }
+            let write = story.world.time.begin { #expect(await Self.write(disk) == [.done]) }
             try await story.backUp()
-            #expect(await write.value == [.done] && story.world.counts["an image was reopened"] == 1)
+            await write.value
+            #expect(story.world.counts["an image was reopened"] == 1)
         }
         #expect(failure == nil)
     }
@@ -65,11 +66,26 @@ import Wire
             let new = try await WorldDisk.open("x", in: WorldHost("two", in: world), as: user)
             #expect(await Self.write(old) == [.done])
             world.cut(old.host, for: 20_000)
-            let late = world.time.begin { await Self.write(old, at: (0..<objects).map { $0 << 12 }) }
+            let late = world.time.begin {
+                let outcomes = await Self.write(old, at: (0..<objects).map { $0 << 12 })
+                #expect(!outcomes.contains(.done))
+            }
             await world.time.pause(8000)
             #expect(await Self.write(new) == [.done])
-            #expect(await !late.value.contains(.done))
+            await late.value
             #expect(world.counts["a write of one that was shut out came too late"] == Int(objects))
+        }
+        #expect(failure == nil)
+    }
+
+    @Test func pinnedNameStandsForNoOtherImage() {
+        let failure = WriterStory(seed: 1).run { story in
+            let images = story.images(), pinned = images.pinned(to: try await images.info("x"))
+            try await images.rename("x", to: "y")
+            try await images.create("x", size: ByteCount(8192))
+            let error = await #expect(throws: RBDError.self) { try await pinned.remove("x") }
+            #expect(error?.errno == Errno.busy)
+            #expect(try await pinned.list() == ["x", "y"])
         }
         #expect(failure == nil)
     }
