@@ -92,6 +92,10 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     case dashboard = "the dashboard"
     case webhook = "a webhook"
 
+    /// An attachment may name a host id, and wait for space.
+    case attachmentOptions = "an attachment with --host-id or --wait-for-space"
+    case rollbackIndex = "the index of rollbacks"
+
     /// The level that introduces the feature.
     package var level: FormatLevel { FormatLevel(rawValue: levelNumber) }
 
@@ -116,6 +120,7 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
             .restoredSubvolumes, .subvolumeGroupQuotas, .subvolumeKeys, .slowOSDs, .deadHostDetection,
             .stretchMode, .parentCache, .compression, .dashboard, .webhook:
             11
+        case .attachmentOptions, .rollbackIndex: 12
         }
     }
 }

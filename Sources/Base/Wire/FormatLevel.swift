@@ -13,7 +13,7 @@ public struct FormatLevel: RawRepresentable, Hashable, Comparable, Sendable, Cus
     /// The formats of release 0.1. Its programs announce no level in the handshake.
     public static let oldest = FormatLevel(rawValue: 1)
     /// The newest level that this program reads.
-    public static let newest = FormatLevel(rawValue: 11)
+    public static let newest = FormatLevel(rawValue: 12)
 
     /// The first release that reads the level, for messages.
     public var release: String { "nacre 0.\(rawValue)" }

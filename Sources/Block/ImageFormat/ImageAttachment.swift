@@ -12,6 +12,21 @@ public struct ImageAttachment: Hashable, Sendable {
     public fileprivate(set) var isBeingRemoved = false
     /// The snapshot that the holder may read, instead of the image itself.
     package fileprivate(set) var snapshot: SnapID?
+    package fileprivate(set) var options = Options()
+
+    /// What can be added to an attachment later.
+    package struct Options: Hashable, Sendable {
+        /// If set, an NVMe host must also present this id.
+        package var hostID: UniqueID?
+        /// True if the holder's writes wait for space instead of failing.
+        package var waitsForSpace: Bool
+
+        package init(hostID: UniqueID? = nil, waitsForSpace: Bool = false) {
+            (self.hostID, self.waitsForSpace) = (hostID, waitsForSpace)
+        }
+
+        package func admits(host id: UniqueID) -> Bool { hostID ?? id == id }
+    }
 
     /// True if the holder is an NVMe host, which presents its name instead of the number.
     package var isNVMe: Bool { Self.isNVMeHost(holder) }
@@ -42,15 +57,20 @@ package struct ImageAttachments: Hashable, Sendable {
         return self[number].map { !$0.isReadOnly && !$0.isBeingRemoved } ?? false
     }
 
-    package mutating func add(_ holder: Name, isReadOnly: Bool) -> ImageAttachment {
+    package mutating func add(_ holder: Name, isReadOnly: Bool, options: ImageAttachment.Options = .init())
+        -> ImageAttachment
+    {
         lastNumber += 1
-        all.append(ImageAttachment(number: lastNumber, holder: holder, isReadOnly: isReadOnly))
+        all.append(ImageAttachment(number: lastNumber, holder: holder, isReadOnly: isReadOnly, options: options))
         return all[all.count - 1]
     }
 
-    package mutating func add(_ holder: Name, to snapshot: SnapID) -> ImageAttachment {
+    package mutating func add(_ holder: Name, to snapshot: SnapID, options: ImageAttachment.Options = .init())
+        -> ImageAttachment
+    {
         lastNumber += 1
-        ofSnapshots.append(ImageAttachment(number: lastNumber, holder: holder, isReadOnly: true, snapshot: snapshot))
+        ofSnapshots.append(
+            ImageAttachment(number: lastNumber, holder: holder, isReadOnly: true, snapshot: snapshot, options: options))
         return ofSnapshots[ofSnapshots.count - 1]
     }
 
@@ -62,6 +82,13 @@ package struct ImageAttachments: Hashable, Sendable {
 
     package mutating func beginRemoval(of number: UInt64) {
         for index in all.indices where all[index].number == number { all[index].isBeingRemoved = true }
+    }
+
+    package mutating func set(_ options: ImageAttachment.Options, of number: UInt64) {
+        for index in all.indices where all[index].number == number { all[index].options = options }
+        for index in ofSnapshots.indices where ofSnapshots[index].number == number {
+            ofSnapshots[index].options = options
+        }
     }
 
     package mutating func remove(_ number: UInt64) {
@@ -85,6 +112,11 @@ package struct ImageAttachments: Hashable, Sendable {
                     number: try r.readU64(), holder: try r.readName(atMost: OwnershipLimits.maxHolderBytes),
                     isReadOnly: true, snapshot: SnapID(try r.readU64()))
             }
+            guard version > 2 else { return found }
+            for attachment in found.all + found.ofSnapshots {
+                let hostID = try r.readOptional { r throws(WireError) in try UniqueID(from: &r) }
+                found.set(.init(hostID: hostID, waitsForSpace: try r.readBool()), of: attachment.number)
+            }
             return found
         }
     }
@@ -92,8 +124,10 @@ package struct ImageAttachments: Hashable, Sendable {
     /// The value of `ImageNaming.attachments`; nil for an image that has never had or required any.
     package var stored: Bytes? {
         guard self != ImageAttachments() else { return nil }
+        let options = (all + ofSnapshots).map(\.options)
+        let version: UInt8 = options.contains { $0 != .init() } ? 3 : ofSnapshots.isEmpty ? 1 : 2
         return .encoding { writer in
-            writer.versioned(ofSnapshots.isEmpty ? 1 : 2) { w in
+            writer.versioned(version) { w in
                 w.writeBool(areRequired)
                 w.writeU64(lastNumber)
                 w.writeArray(all) { w, attachment in
@@ -102,11 +136,15 @@ package struct ImageAttachments: Hashable, Sendable {
                     w.writeBool(attachment.isReadOnly)
                     w.writeBool(attachment.isBeingRemoved)
                 }
-                guard !ofSnapshots.isEmpty else { return }
+                guard version > 1 else { return }
                 w.writeArray(ofSnapshots) { w, attachment in
                     w.writeU64(attachment.number)
                     w.writeName(attachment.holder)
                     w.writeU64(attachment.snapshot?.rawValue ?? 0)
+                }
+                for option in options where version > 2 {
+                    w.writeOptional(option.hostID) { $1.encode(into: &$0) }
+                    w.writeBool(option.waitsForSpace)
                 }
             }
         }

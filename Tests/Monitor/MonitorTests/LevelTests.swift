@@ -116,7 +116,7 @@ import Wire
             Issue.record("\(String(describing: world.sent.last)) is no refusal")
             return
         }
-        #expect(reason == "this cluster needs nacre 0.11 or newer: install it" && world.sent.last?.session == old)
+        #expect(reason == "this cluster needs nacre 0.12 or newer: install it" && world.sent.last?.session == old)
         _ = world.open(.client, level: .oldest)
         guard case .noQuorum(reason)? = world.sent.last?.message else {
             Issue.record("a client is not refused")

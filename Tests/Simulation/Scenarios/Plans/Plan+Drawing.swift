@@ -19,7 +19,7 @@ extension World {
         self.init()
         hasImages = dice.chance(percent: 90)
         monitors = dice.pick(1, 3, 3, 3, 3)
-        if dice.chance(percent: 10) { level = 10 }
+        if dice.chance(percent: 10) { level = dice.pick(10, 11) }
         guard hasImages else {
             hosts = dice.number(in: 3...7)
             if dice.chance(percent: 50) {
