@@ -1,3 +1,5 @@
+import NIOCore
+
 /// All limits of the NBD server. Those that come from the protocol name their section of `doc/proto.md`.
 /// Their relations are checked when a server is created.
 public enum Limits {
@@ -46,6 +48,14 @@ public enum Limits {
     public static let gatheredReplyBytes = 256 * 1024
     /// If a write's payload still lacks this many bytes, the rest is received directly into its final place.
     public static let directBytes = 16 * 1024
+
+    /// The changes of an export that are compared with those of its other connections. A connection that has been idle
+    /// for longer confirms its use before any change.
+    package static let rememberedChanges = 4096
+    /// After this many changes of an export, its busy connections look for acknowledgements.
+    static let unconfirmedChanges = 64
+    /// How long a change waits for an overlapping one of another connection, whose client is asked to confirm it.
+    package static let siblingDelay = TimeAmount.seconds(1)
 
     /// Most extents in one reply to a block status request; the client asks again for what follows them.
     public static let statusExtents = 16_384

@@ -28,15 +28,16 @@ import Wire
     ) throws -> (session: Session, first: [UInt8]?) {
         let handed = try HandedState(decoding: state(of: old, repeating: repeating).encoded, descriptors: [7, 8])
             .exports[0].connections[0]
-        let next = Session(old.export, terms: handed.progress.negotiated)
+        let next = Session(old.export, terms: handed.progress.negotiated, seesEnd: seesEnd)
         let first = next.machine.proceed(
             from: handed.progress, unread: ByteBuffer(bytes: handed.socket.unread.array + waiting),
-            unsent: Bytes(unsent), seesEnd: seesEnd, for: next.export)
+            unsent: Bytes(unsent), for: next.export)
         return (next, first?.array)
     }
 
     private func finish(_ session: Session) -> [UInt8] {
-        let early = session.drain()
+        // The second turn sees the acknowledgement of a probe.
+        let early = session.drain() + session.drain()
         session.export.answerAll()
         return early + session.drain()
     }
@@ -89,17 +90,17 @@ import Wire
         #expect(next.drain(isSilent: true) == [] && next.export.calls == [])
     }
 
-    @Test func unansweredRequestsAreRepeatedBeforeUnreadOnes() throws {
+    @Test func unansweredRequestsAreRepeatedInTheirOrderBeforeUnreadOnes() throws {
         let old = Session(terms: NegotiatedOptions(format: .structured, contexts: ["base:allocation"]))
-        old.send(ClientBytes.write(8, Self.data, flags: 1))
+        old.send(ClientBytes.read(8, 1) + ClientBytes.write(8, Self.data, flags: 1))
         old.send(ClientBytes.request(Command.writeZeroes, flags: 3, offset: 4, length: 5))
         old.send(ClientBytes.read(2, 3) + ClientBytes.request(Command.blockStatus, flags: 8, offset: 6, length: 7))
-        let write = UnansweredChange(.write(Bytes(Self.data)), reply: old.export.pending[0].reply)
-        let zeroes = UnansweredChange(.zeroes(length: 5, noHole: true), reply: old.export.pending[1].reply)
+        let write = UnansweredChange(.write(Bytes(Self.data)), reply: old.export.pending[1].reply)
+        let zeroes = UnansweredChange(.zeroes(length: 5, noHole: true), reply: old.export.pending[2].reply)
         #expect(old.machine.pause(repeating: [write]) == nil)
         old.send(ClientBytes.read(0, 1))
         let calls = old.export.takeCalls()
-        let (next, _) = try handOver(old, repeating: [write, zeroes, write])
+        let (next, _) = try handOver(old, repeating: [zeroes, write, zeroes])
         #expect(finish(old) == [])
         #expect(next.drain() == [] && next.export.calls == calls + ["read 0+1"])
     }

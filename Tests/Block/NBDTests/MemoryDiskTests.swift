@@ -16,7 +16,7 @@ import Testing
             machine = Transmission(
                 connection: ConnectionID(1), export: disk,
                 negotiated: NegotiatedOptions(format: .structured, contexts: disk.description.contexts),
-                budget: ByteBudget()
+                budget: ByteBudget(), recent: RecentChanges(), seesEnd: false
             ) {}
         }
 

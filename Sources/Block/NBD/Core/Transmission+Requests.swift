@@ -13,6 +13,9 @@ extension Transmission {
                 guard let data = collectPayload(&input, of: header) else { return }
                 incoming = .header
                 write(data, header, for: export)
+            case .delayed(let header, let data):
+                guard endDelay() else { return }
+                if let header = recheck(header, for: export) { begin(header, data, at: export) }
             case .skipping(let count, let header, let failure):
                 let skipped = min(count, input.readableBytes)
                 input.moveReaderIndex(forwardBy: skipped)
@@ -82,19 +85,28 @@ extension Transmission {
         return payload.take()?.finish()
     }
 
-    /// Submits a write whose payload arrived in parts. The export's size may have changed since the header was checked.
+    /// Submits a write whose payload arrived in parts.
     func write(_ data: Bytes, _ header: RequestHeader, for export: some Export) {
-        var header = header
-        header.bytesPastEnd = 0
-        if let refusal = refusal(of: &header, size: export.size) {
-            respond(header, refusal)
-        } else {
-            submit(header, data, to: export)
-        }
+        if let header = recheck(header, for: export) { submit(header, data, to: export) }
     }
 
-    /// Gives a checked request to the export, or answers it here if the export has nothing to do.
+    /// The export's size may have changed since the header was checked. Nil if the request is refused now.
+    private func recheck(_ header: RequestHeader, for export: some Export) -> RequestHeader? {
+        var header = header
+        header.bytesPastEnd = 0
+        guard let refusal = refusal(of: &header, size: export.size) else { return header }
+        respond(header, refusal)
+        return nil
+    }
+
+    /// Begins a checked request, unless it is a change that must be delayed.
+    @inline(__always)
     private func submit(_ header: RequestHeader, _ data: Bytes, to export: some Export) {
+        if !header.isChange || admit(header, data) { begin(header, data, at: export) }
+    }
+
+    /// Gives a request to the export, or answers it here if the export has nothing to do.
+    private func begin(_ header: RequestHeader, _ data: Bytes, at export: some Export) {
         if header.type == Command.flush { return export.flush(reply: allocateSlot(header)) }
         if header.bytesPastEnd > 0 { return submitLastSector(header, data, to: export) }
         if header.length == 0 || header.type == Command.cache { return respond(header, nil) }
@@ -138,9 +150,9 @@ extension Transmission {
         case Command.write:
             let length = Int(inside.length)
             guard data[length..<data.count].isAllZero else { return respond(header, .noSpace) }
-            submit(inside, data[0..<length], to: export)
+            begin(inside, data[0..<length], at: export)
         default:
-            submit(inside, data, to: export)
+            begin(inside, data, at: export)
         }
     }
 
@@ -159,8 +171,10 @@ extension Transmission {
         }
         let bytes = cost(of: header)
         let generation = slots[Int(index)].generation
+        lastRequest += 1
         slots[Int(index)] = Slot(
-            address: header.address, heldBytes: bytes, generation: generation, isRead: header.type == Command.read,
+            address: header.address, heldBytes: bytes, generation: generation, number: lastRequest,
+            isRead: header.type == Command.read,
             isWhole: header.flags.contains(.dontFragment), isBusy: true)
         outstanding += 1
         heldBytes += Int(bytes)
@@ -191,7 +205,9 @@ extension Transmission {
     }
 
     func stopAcceptingRequests(_ reason: End) {
-        end = reason
+        recent.endDelay(of: connection, begins: false)
+        recent.leave()
+        (end, incoming) = (reason, .header)
         payload = nil
         held = ByteBuffer()
     }
@@ -199,4 +215,5 @@ extension Transmission {
 
 extension RequestHeader {
     var address: ReplyAddress { ReplyAddress(cookie: cookie, offset: offset) }
+    var isChange: Bool { length > 0 && (type == Command.write || type == Command.trim || type == Command.writeZeroes) }
 }

@@ -15,6 +15,8 @@ import Wire
 ///   another one, followed by newer ones. This may be invisible here, because its disconnect request is behind earlier
 ///   input that is not read. So no more requests are read from it until the client has shown that it is alive
 ///   (`needsLivenessCheck`).
+/// - The network may deliver a change long after its client has given up. So a change that overlaps a recent one of
+///   another connection waits for the same check.
 package final class Transmission {
     /// Why no more requests are accepted.
     package enum End: Hashable {
@@ -35,6 +37,8 @@ package final class Transmission {
         case payload(RequestHeader)
         /// The payload of a refused request, which is answered once the payload has been skipped.
         case skipping(Int, RequestHeader, IOFailure)
+        /// What follows a change that may not begin yet.
+        case delayed(RequestHeader, Bytes)
     }
 
     /// A request in flight at the export. The generation distinguishes a duplicate reply from the reply to the slot's
@@ -43,6 +47,8 @@ package final class Transmission {
         var address = ReplyAddress(cookie: 0, offset: 0)
         var heldBytes: UInt32 = 0
         var generation: UInt32 = 0
+        /// Counts the connection's requests in the order of their arrival.
+        var number: UInt64 = 0
         /// Zeros that a read gets beyond the end of the export.
         var padding: UInt16 = 0
         var isRead = false
@@ -62,6 +68,14 @@ package final class Transmission {
     let offer: ExportConstraints
     let isExtended: Bool
     let budget: ByteBudget
+    let recent: RecentChanges
+    /// True if the socket shows at once that the client has closed it.
+    let seesEnd: Bool
+    var use: ConfirmedUse
+    /// The newest change at the last liveness check, and at the last probe for the delayed change.
+    private(set) var lastLivenessCheck = 0
+    var probedAfter: Int?
+    var lastRequest: UInt64 = 0
     private let requestTurn: () -> Void
     private var isTurnRequested = false
     /// True while input is being processed: the caller checks the result, so no turn needs to be requested.
@@ -88,14 +102,17 @@ package final class Transmission {
     var statuses: [UInt32: StatusRequest] = [:]
 
     /// `requestTurn` must schedule a call of `resume`. It is called when a reply is added outside `receive` and
-    /// `resume`, at most once until the next `resume`. `budget` is shared by the whole server.
+    /// `resume`, at most once until the next `resume`. `budget` is shared by the whole server, and `recent` by the
+    /// connections of the export.
     package init(
         connection: ConnectionID, export: some Export, negotiated: NegotiatedOptions = NegotiatedOptions(),
-        budget: ByteBudget,
+        budget: ByteBudget, recent: RecentChanges, seesEnd: Bool,
         requestTurn: @escaping () -> Void
     ) {
         self.connection = connection
-        self.budget = budget
+        (self.budget, self.recent, self.seesEnd) = (budget, recent, seesEnd)
+        use = ConfirmedUse(since: recent.newest)
+        recent.join()
         self.requestTurn = requestTurn
         self.negotiated = negotiated
         replies = ReplyQueue(negotiated.format)
@@ -104,11 +121,21 @@ package final class Transmission {
     }
 
     /// Whether the shell should read from the socket.
-    package var wantsBytes: Bool { end == nil && hasCapacity && replyBytesAtStall == nil }
+    package var wantsBytes: Bool { end == nil && hasCapacity && replyBytesAtStall == nil && !hasDelayedChange }
 
-    /// True if a stalled client has capacity again. Nothing is read from it until `clientReceived` shows that it is
-    /// alive.
-    package var needsLivenessCheck: Bool { end == nil && hasCapacity && replyBytesAtStall != nil }
+    /// True if a stalled client has capacity again, or a change is delayed. Nothing is read until `clientReceived` shows
+    /// that the client is alive.
+    package var needsLivenessCheck: Bool { canEndStall || hasDelayedChange }
+
+    private var canEndStall: Bool { end == nil && hasCapacity && replyBytesAtStall != nil }
+
+    /// The next replies to send; nil when none waits.
+    package func nextReplies() -> Payload? {
+        let position = replies.dequeuedBytes
+        guard let payload = replies.next() else { return nil }
+        if use.confirmed != recent.newest { use.sending(byte: position, after: recent.newest) }
+        return payload
+    }
 
     /// True once no more requests are accepted and none is in flight.
     package var isFinished: Bool { end != nil && outstanding == 0 }
@@ -169,7 +196,7 @@ package final class Transmission {
         isTurnRequested = false
         self.isSocketFull = isSocketFull
         if !isSocketFull { releaseReplyBudget() }
-        guard wantsBytes, held.readableBytes > 0 else { return }
+        guard wantsBytes && held.readableBytes > 0 || hasDelayedChange else { return }
         isProcessing = true
         defer { isProcessing = false }
         var input = held
@@ -190,7 +217,13 @@ package final class Transmission {
     /// If it has received a byte sent after the stall began, the client is alive. It still uses this connection, so it
     /// has not resent its requests elsewhere. `resume` then processes the buffered input.
     package func clientReceived(allBut count: Int) {
-        guard needsLivenessCheck, let mark = replyBytesAtStall else { return }
+        lastLivenessCheck = recent.newest
+        if seesEnd {
+            use = ConfirmedUse(since: recent.newest)
+        } else {
+            use.acknowledged(bytes: replies.dequeuedBytes - count)
+        }
+        guard canEndStall, let mark = replyBytesAtStall else { return }
         if replies.dequeuedBytes - count > mark { replyBytesAtStall = nil }
     }
 

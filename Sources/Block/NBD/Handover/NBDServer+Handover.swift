@@ -7,7 +7,7 @@ package protocol ResumableDirectory: ExportDirectory {
     /// Called once no more exports are requested. The operations in flight should now end as soon as possible.
     func willHandOver()
 
-    /// The changes in flight, oldest first. Called on the export's loop. If the successor repeats them, the export is not
+    /// The changes in flight. Called on the export's loop. If the successor repeats them, the export is not
     /// closed, and `resume` must make sure that they have no more effect.
     func unansweredChanges(of export: Disk) -> [UnansweredChange]
 

@@ -21,40 +21,43 @@ extension Transmission {
         case .payload(let header):
             writeHeader(header.type, header.flags, header.address, header.length, to: &unread)
             if let received = payload.take()?.finish() { received.withUnsafeBytes { _ = unread.writeBytes($0) } }
+        case .delayed(let header, let data):
+            writeHeader(header.type, header.flags, header.address, header.length, to: &unread)
+            data.withUnsafeBytes { _ = unread.writeBytes($0) }
         case .skipping(let count, let header, let failure):
             writeHeader(header.type, header.flags, header.address, header.length, to: &unread)
             progress.refusal = .init(failure: failure, remainingBytes: count)
         }
         unread.writeImmutableBuffer(held)
+        recent.endDelay(of: connection, begins: false)
+        incoming = .header
         releaseReplyBudget()
         return (progress, unread)
     }
 
-    /// Encodes requests with the same effects and replies as those in flight. Nil if one of them is not known.
+    /// Encodes requests with the same effects and replies as those in flight, in their order. Nil if one of them is not known.
     private func requestsInFlight(_ changes: [UnansweredChange]) -> ByteBuffer? {
         // A refused request must stay the first of the unread input.
         if case .skipping = incoming { return nil }
-        var (requests, found) = (ByteBuffer(), Set<Int>())
-        for change in changes where change.reply.requester === self {
-            guard found.insert(Int(change.reply.slot)).inserted else { continue }
-            let address = slots[Int(change.reply.slot)].address
-            switch change.effect {
+        let own = changes.filter { $0.reply.requester === self }
+        let effects = Dictionary(own.map { (Int($0.reply.slot), $0.effect) }) { first, _ in first }
+        var requests = ByteBuffer()
+        for (index, slot) in slots.enumerated().filter(\.element.isBusy).sorted(by: {
+            $0.element.number < $1.element.number
+        }) {
+            switch effects[index] {
             case .write(let data):
-                writeHeader(Command.write, .fua, address, UInt64(data.count), to: &requests)
+                writeHeader(Command.write, .fua, slot.address, UInt64(data.count), to: &requests)
                 data.withUnsafeBytes { _ = requests.writeBytes($0) }
             case .zeroes(let length, let noHole):
-                writeHeader(Command.writeZeroes, noHole ? [.fua, .noHole] : .fua, address, length, to: &requests)
-            }
-        }
-        for (index, slot) in slots.enumerated() where slot.isBusy && !found.contains(index) {
-            if slot.isRead {
+                writeHeader(Command.writeZeroes, noHole ? [.fua, .noHole] : .fua, slot.address, length, to: &requests)
+            case nil where slot.isRead:
                 let length = UInt64(slot.heldBytes) + UInt64(slot.padding)
                 writeHeader(Command.read, slot.isWhole ? .dontFragment : [], slot.address, length, to: &requests)
-            } else if let status = statuses[UInt32(index)], status.left == negotiated.contexts.count {
+            case nil:
+                guard let status = statuses[UInt32(index)], status.left == negotiated.contexts.count else { return nil }
                 writeHeader(
                     Command.blockStatus, status.isOne ? .requestOne : [], slot.address, status.length, to: &requests)
-            } else {
-                return nil
             }
         }
         return requests
@@ -69,18 +72,21 @@ extension Transmission {
     }
 
     /// Continues a paused transmission, before any other event. `unread` must have a whole request header if one has
-    /// arrived. `seesEnd` is true if the socket shows at once that the client has closed it. Returns the bytes to send
+    /// arrived. Returns the bytes to send
     /// before all replies, or nil if the connection must be closed.
     ///
-    /// If a request has waited, the client counts as stalled. Its proof is the receipt of a reply, but all requests that
+    /// If a request has waited, the client counts as stalled. It must acknowledge a reply, but all requests that
     /// had begun are answered. So it gets the first byte of the next reply ahead of time.
     package func proceed(
-        from paused: PausedTransmission, unread: ByteBuffer, unsent: Bytes, seesEnd: Bool, for export: some Export
+        from paused: PausedTransmission, unread: ByteBuffer, unsent: Bytes, for export: some Export
     ) -> Bytes? {
         (held, isWriter) = (unread, paused.isWriter)
         if isWriter { export.writerJoined() }
         replies.proceed(after: unsent.count, bytesSentAhead: paused.bytesSentAhead)
         countUnsentBytes(unsent.count)
+        // The predecessor's recent changes are not known.
+        use = ConfirmedUse(since: nil)
+        use.sending(byte: 0, after: recent.newest)
         var rest = unread
         guard let first = RequestHeader(takenFrom: &rest, isExtended: isExtended), first.type != Command.disconnect
         else { return unsent }

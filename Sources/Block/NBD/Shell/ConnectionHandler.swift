@@ -170,6 +170,9 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         switch phase {
         case .leaving, .arriving: finishClosing()
         case .transmitting(let transmission, let disk):
+            if transmission.hasDelayedChange {
+                server.report(.droppedLateChange(peer: peer, export: disk.description.name))
+            }
             transmission.connectionClosed(for: disk)
             if transmission.isFinished { finishClosing() }
         case .negotiating, .closing:
@@ -281,7 +284,8 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         let turn: @Sendable () -> Void = { handler.value.runRequestedTurn() }
         let task = DirectTask { handler.value.runRequestedTurn() }
         let transmission = Transmission(
-            connection: connection, export: disk, negotiated: negotiated, budget: server.parts.resources.budget
+            connection: connection, export: disk, negotiated: negotiated, budget: server.parts.resources.budget,
+            recent: server.recentChanges(of: disk), seesEnd: channel.localAddress?.protocol == .unix
         ) { if !task.schedule() { loop.execute(turn) } }
         phase = .transmitting(transmission, disk)
         let rest = input
@@ -342,19 +346,25 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     private func transmit(_ transmission: Transmission, _ disk: Directory.Disk) {
         guard let context, let socket else { return }
         repeat {
-            while let payload = transmission.replies.next() {
+            while let payload = transmission.nextReplies() {
                 send(payload, by: socket, on: context)
                 guard self.context != nil else { return }
             }
-            if transmission.needsLivenessCheck, let count = PeerLiveness.unacknowledgedBytes(on: context.channel) {
+            if transmission.needsLivenessCheck || transmission.hasStaleConfirmation,
+                let count = PeerLiveness.unacknowledgedBytes(on: context.channel)
+            {
                 transmission.clientReceived(allBut: count)
             }
             server.dataPath.resume(transmission, disk, !context.channel.isWritable)
         } while !transmission.replies.isEmpty
+        for byte in transmission.takeProbe() where self.context != nil {
+            send(Payload(Bytes([byte])), by: socket, on: context)
+        }
+        guard self.context != nil else { return }
         transmission.endTurn()
         switch transmission.end {
         case nil:
-            if transmission.needsLivenessCheck { return scheduleLivenessCheck(context) }
+            if transmission.needsLivenessCheck { return scheduleLivenessCheck(of: transmission, context) }
             checkDelay = PeerLiveness.firstCheckDelay
             if transmission.wantsBytes { context.read() }
         case .violation(let reason):
@@ -366,10 +376,11 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     }
 
     /// No event tells when the client has received its replies, so the shell polls.
-    private func scheduleLivenessCheck(_ context: ChannelHandlerContext) {
+    private func scheduleLivenessCheck(of transmission: Transmission, _ context: ChannelHandlerContext) {
         guard livenessCheck == nil else { return }
-        livenessCheck = context.eventLoop.assumeIsolated().scheduleTask(in: checkDelay) { [self] in
+        livenessCheck = context.eventLoop.assumeIsolated().scheduleTask(in: checkDelay) { [self, checkDelay] in
             livenessCheck = nil
+            transmission.waited(checkDelay)
             runTurn()
         }
         checkDelay = min(checkDelay + checkDelay, PeerLiveness.maxCheckDelay)
@@ -426,9 +437,8 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         guard let context, let socket else { return false }
         var unread = unread
         unread.writeWithUnsafeMutableBytes(minimumWritableBytes: Limits.receiveBytes.least) { socket.receive(into: $0) }
-        let seesEnd = context.channel.localAddress?.protocol == .unix
         guard
-            let first = transmission.proceed(from: paused, unread: unread, unsent: unsent, seesEnd: seesEnd, for: disk)
+            let first = transmission.proceed(from: paused, unread: unread, unsent: unsent, for: disk)
         else {
             server.parts.reportFailedHandover(of: peer, "one request has waited through too many handovers")
             return false

@@ -165,6 +165,8 @@ public enum ServerEvent: Hashable, Sendable {
     case opened(ConnectionID, export: String, peer: String)
     /// The connection is being closed for this reason; not reported when the client simply disconnects.
     case ended(ConnectionID, reason: String)
+    /// The client has closed a connection whose unanswered change could have replaced newer data.
+    case droppedLateChange(peer: String, export: String)
     /// The client is refused for this reason.
     case turnedAway(peer: String, reason: String)
 }

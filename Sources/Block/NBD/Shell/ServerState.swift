@@ -18,6 +18,8 @@ final class ServerState<Directory: ExportDirectory> {
     private var abandoned: Set<ConnectionID> = []
     /// The connections that another event loop has adopted. They count as served until they end there.
     private var moved: Set<ConnectionID> = []
+    /// By export, while it has connections.
+    private var recentChanges: [ObjectIdentifier: RecentChanges] = [:]
     private var lastConnection: UInt64 = 0
     private var listeners: [(channel: any Channel, file: UnixSocketFile.BoundFile?, address: ListenAddress?)] = []
     private(set) var isStopping = false
@@ -119,8 +121,15 @@ final class ServerState<Directory: ExportDirectory> {
             }
     }
 
+    func recentChanges(of disk: Directory.Disk) -> RecentChanges {
+        let changes = recentChanges[ObjectIdentifier(disk)] ?? RecentChanges()
+        recentChanges[ObjectIdentifier(disk)] = changes
+        return changes
+    }
+
     /// Closes an export that a connection had opened.
     func close(_ disk: Directory.Disk) {
+        if recentChanges[ObjectIdentifier(disk)]?.isUnused == true { recentChanges[ObjectIdentifier(disk)] = nil }
         closingExports += 1
         let directory = parts.directory
         loop.makeFutureWithTask { await directory.close(disk) }.assumeIsolated().whenComplete { [self] _ in

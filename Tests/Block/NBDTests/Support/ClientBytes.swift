@@ -136,12 +136,14 @@ final class Session {
 
     init(
         _ export: HeldExport = HeldExport(), connection: UInt64 = 1, terms: NegotiatedOptions = NegotiatedOptions(),
-        budget: ByteBudget = ByteBudget()
+        budget: ByteBudget = ByteBudget(), recent: RecentChanges = RecentChanges(), seesEnd: Bool = false
     ) {
         self.export = export
         let counter = counter
-        machine = Transmission(connection: ConnectionID(connection), export: export, negotiated: terms, budget: budget)
-        {
+        machine = Transmission(
+            connection: ConnectionID(connection), export: export, negotiated: terms, budget: budget, recent: recent,
+            seesEnd: seesEnd
+        ) {
             counter.value += 1
         }
     }
@@ -154,10 +156,11 @@ final class Session {
     func drain(isSocketFull: Bool = false, isSilent: Bool = false) -> [UInt8] {
         var result: [UInt8] = []
         repeat {
-            while let payload = machine.replies.next() { result += payload.joined.array }
+            while let payload = machine.nextReplies() { result += payload.joined.array }
             if !isSilent { machine.clientReceived(allBut: 0) }
             machine.resume(for: export, isSocketFull: isSocketFull)
         } while !machine.replies.isEmpty
+        result += machine.takeProbe()
         machine.endTurn()
         return result
     }
