@@ -1,6 +1,6 @@
 /// The writes of an export that failed for lack of space. They are retried until they succeed. This type does no I/O.
 ///
-/// Overlapping writes keep their order. One write at a time probes for space, so that a full cluster is not flooded.
+/// Overlapping writes keep their order, also if a later one was in flight when an earlier one failed. One write at a time probes for space, so that a full cluster is not flooded.
 /// Each success starts two more retries.
 package struct SpaceWait<Change> {
     package struct Entry {
@@ -64,7 +64,8 @@ package struct SpaceWait<Change> {
         return entry
     }
 
-    private func isBlocked(_ entry: Entry) -> Bool {
+    /// True if an earlier, overlapping change waits. If this one has succeeded, it must be repeated after that one.
+    package func isBlocked(_ entry: Entry) -> Bool {
         waiting.contains { $0.number < entry.number && $0.range.overlaps(entry.range) }
     }
 }

@@ -38,9 +38,8 @@ final class WaitingWrites {
 
     fileprivate func finish(_ entry: SpaceWait<Change>.Entry, _ outcome: ImageOutcome) {
         // A write beyond the end of an image that has shrunk fails with the same error.
-        if case .failed(let errno) = outcome, ExportReply.failure(errno) == .noSpace,
-            entry.range.upperBound <= image.size
-        {
+        let lacksSpace = if case .failed(let errno) = outcome { ExportReply.failure(errno) == .noSpace } else { false }
+        if lacksSpace && entry.range.upperBound <= image.size || outcome == .done && wait.isBlocked(entry) {
             wait.queueForRetry(entry)
             return scheduleProbe()
         }

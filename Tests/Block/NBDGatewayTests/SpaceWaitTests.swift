@@ -17,6 +17,16 @@ import Testing
         #expect(behind == nil && beside != nil)
     }
 
+    @Test func changeThatHasOvertakenAFailedOneIsRepeatedAfterIt() throws {
+        var wait = SpaceWait<Int>()
+        let entries = [0..<8, 4..<12, 12..<16].enumerated().compactMap { wait.begin($0, on: $1) }
+        wait.queueForRetry(entries[0])
+        #expect(entries.map(wait.isBlocked) == [false, true, false])
+        wait.queueForRetry(entries[1])
+        let probe = wait.probe(), next = wait.ended(try #require(probe))
+        #expect(probe?.change == 0 && next.map(\.change) == [1])
+    }
+
     @Test func changesProbeOneAtATimeAndInTurn() throws {
         var wait = waiting([0..<8, 8..<16, 0..<4])
         var probed: [Int] = []

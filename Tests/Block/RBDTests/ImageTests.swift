@@ -108,6 +108,22 @@ final class ImageRig: ImageObjects {
 }
 
 @Suite struct ImageTests {
+    @Test func changeWaitsForAnOverlappingOneOnSeveralObjects() {
+        let rig = ImageRig(seed: 1, size: 3 * 4096, order: 12)
+        rig.isHolding = true
+        let wide = rig.write(4095, [1, 1]), beside = rig.write(0, [3]), over = rig.write(4095, [2])
+        let read = rig.read(4095, 1)
+        #expect(rig.held.count == 3)
+        rig.isHolding = false
+        let stuck = rig.held.remove(at: 1)
+        for part in rig.held { rig.submit(part.steps, on: part.object, scope: part.scope, token: part.token) }
+        rig.cluster.settle()
+        #expect(Array(rig.answers.keys) == [beside])
+        rig.submit(stuck.steps, on: stuck.object, scope: stuck.scope, token: stuck.token)
+        rig.cluster.settle()
+        #expect([wide, over, read].map { rig.answers[$0] } == [.done, .done, .data(Bytes([2]))])
+    }
+
     @Test func readAcrossObjectsReturnsHolesAsZeros() {
         let rig = ImageRig(seed: 1, size: 3 * 4096 + 100, order: 12)
         let write = rig.write(5000, [1, 2, 3])

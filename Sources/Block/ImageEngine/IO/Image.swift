@@ -11,6 +11,8 @@ import Wire
 /// - Requests on the same object are done in the order of their calls. A request on many objects is sent in parts, and
 ///   a later request waits if it touches an object that the earlier one has yet to reach. So an abandoned request
 ///   cannot overtake its resent copy.
+/// - Overlapping changes end in the order of their calls: a change does not begin while an overlapping one on several
+///   objects is unfinished. So the unfinished changes can be repeated in their order, and replace no acknowledged one.
 /// - A range that was never written, or was discarded, reads as zeros.
 /// - Ranges are checked against the size at the time of the call.
 ///
@@ -54,6 +56,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     private var free: ContiguousArray<Int32> = []
     /// Requests whose parts are not all submitted, in the order of their calls.
     private var dispatchQueue: ContiguousArray<Int32> = []
+    private var wideChanges = WideChanges()
     private var isPumping = false
     /// True if `dispatchQueuedRequests` was called again while it was running.
     private var needsAnotherPump = false
@@ -134,6 +137,8 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         /// Parts are being submitted. Replies that arrive in the meantime do not end the request.
         var isSubmitting = false
 
+        /// The range of a change that has not begun.
+        var unstartedChange: Range<UInt64>? { next == firstObject && kind.isChange ? offset..<offset + length : nil }
         var isSubmitted: Bool { next > lastObject }
         /// True for a discard or write-zeroes request, which may need millions of parts although it carries no data.
         var isClearing: Bool {
@@ -224,7 +229,9 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
             slow.recordStart(slot, limits: priorWait.limits, gateway: priorWait.gateway)
             priorWait = (0, 0)
         }
-        if !dispatchQueue.isEmpty || tracker.hold.holder != nil || requests[Int(slot)].isClearing
+        if !dispatchQueue.isEmpty || wideChanges.delay(requests[Int(slot)].unstartedChange)
+            || tracker.hold.holder != nil
+            || requests[Int(slot)].isClearing
             || requests[Int(slot)].isMap
             || last - first >= UInt64(ImageLimits.partsInFlight)
         {
@@ -267,7 +274,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         var index = 0
         while index < dispatchQueue.count {
             let slot = dispatchQueue[index]
-            if maySendPart(for: Int(slot)), mayProceed(index) {
+            if maySendPart(for: Int(slot)), mayProceed(index), !wideChanges.delay(requests[Int(slot)].unstartedChange) {
                 recordQueueTime(of: slot)
                 submitParts(of: slot)
             }
@@ -373,6 +380,9 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
             // rolled-back image.
             recordFailure(index, Errno.noEntry)
             requests[index].next = requests[index].lastObject + 1
+        }
+        if requests[index].next < requests[index].lastObject, let range = requests[index].unstartedChange {
+            wideChanges.began(slot, on: range)
         }
         requests[index].isSubmitting = true
         while !requests[index].isSubmitted, maySendPart(for: index) {
@@ -516,6 +526,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         }
         recordStatistics(request, slot)
         freeSlot(slot)
+        let wasWide = request.firstObject < request.lastObject && wideChanges.ended(slot)
         if permit.isChecked, request.kind.isChange, request.errno == 0 {
             acknowledgeIfPermitted(reply)
         } else if request.errno == Errno.blocklisted, tracker.isReopening {
@@ -524,6 +535,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
             reply.finish(outcome(of: request))
         }
         if request.generation != tracker.headerReads.generation { outdatedRequestEnded() }
+        if wasWide, !dispatchQueue.isEmpty { dispatchQueuedRequests() }
     }
 
     private func recordStatistics(_ request: Request, _ slot: Int32) {
