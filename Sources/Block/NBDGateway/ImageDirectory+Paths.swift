@@ -11,15 +11,17 @@ extension ImageDirectory {
 
     /// Opens an image, or a snapshot of it, for a new NVMe controller. The image must still have this id.
     package func openPath(
-        to spec: ImageSpec, id: String, attachment: UInt64, for peer: String
+        to spec: ImageSpec, id: String, attachment: UInt64, hostID: UniqueID, for peer: String
     ) async throws(OpenFailure) -> ImagePath {
         guard !gateway.isStopping else { throw OpenFailure(.shutdown, "the server is stopping") }
         do {
             let found = try await FoundImage(
                 "\(id)@@attachment=\(attachment)", at: spec, in: cluster, defaultPool: defaultPool, ExportPolicy())
-            guard found.info.id == id else { throw FoundImage.renameInProgressError(spec) }
+            guard found.info.id == id, found.snapshot?.id == found.info.header.attachments[attachment]?.snapshot else {
+                throw FoundImage.renameInProgressError(spec)
+            }
             for _ in 0..<ImageLimits.attempts {
-                if let path = try await openPath(to: found, attachment, for: peer) { return path }
+                if let path = try await openPath(to: found, attachment, hostID, for: peer) { return path }
             }
             throw OpenFailure(.unavailable, "'\(spec)' has no free controller id: try again")
         } catch {
@@ -30,7 +32,9 @@ extension ImageDirectory {
     }
 
     /// Nil if the controller id is in use.
-    private func openPath(to found: FoundImage, _ attachment: UInt64, for peer: String) async throws -> ImagePath? {
+    private func openPath(to found: FoundImage, _ attachment: UInt64, _ hostID: UniqueID, for peer: String) async throws
+        -> ImagePath?
+    {
         let key = await key(of: found, for: peer, isWritable: !found.isReadOnly && found.snapshot == nil)
         let link = PathLink()
         var user = ImageUser(peer: peer)
@@ -48,7 +52,7 @@ extension ImageDirectory {
                 await prepare(export, for: peer, found)
                 return try await image.loop.submit {
                     guard image.isAttached else { throw OpenFailure(.refused, "attachment \(attachment) was removed") }
-                    return ImagePath(export, link, controllerID: id)
+                    return ImagePath(export, link, controllerID: id, hostID: hostID)
                 }.get()
             }
         } catch {

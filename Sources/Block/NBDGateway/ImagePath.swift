@@ -12,11 +12,12 @@ package final class ImagePath: ExportPath, @unchecked Sendable {
     package private(set) var size: UInt64
     private let export: ImageExport
     private let link: PathLink
+    private let hostID: UniqueID
     private var isAttached: Bool
 
     /// Call this on the image's event loop.
-    init(_ export: ImageExport, _ link: PathLink, controllerID: UInt16) {
-        (self.export, self.link, self.controllerID) = (export, link, controllerID)
+    init(_ export: ImageExport, _ link: PathLink, controllerID: UInt16, hostID: UniqueID) {
+        (self.export, self.link, self.controllerID, self.hostID) = (export, link, controllerID, hostID)
         (size, isAttached) = (export.size, export.image.isAttached)
         export.image.onStateChange = { [weak self] in self?.update() }
     }
@@ -24,12 +25,17 @@ package final class ImagePath: ExportPath, @unchecked Sendable {
     package func attach(_ controller: any PathController) {
         // The host reads the state before it confirms, and should then send its other writes here too.
         link.connect(to: controller, on: export.image.loop) { [weak self] in self?.state = .optimized }
+        link.onConfirmation = { [weak export] in export?.pathTookOver() }
         export.image.loop.execute { self.update() }
     }
 
     private func update() {
         let image = export.image
         isAttached = image.isAttached
+        if image.attachmentOptions.waitsForSpace { export.waitForSpace() }
+        if !image.attachmentOptions.admits(host: hostID) {
+            link.controller?.disconnect(because: "its attachment was bound to another host id than \(hostID)")
+        }
         // The host connects again, and gets a new session if it is still admitted.
         if image.isBlocklisted { link.controller?.disconnect(because: "its session was blocklisted") }
         // Reads of a removed snapshot must fail, and not wait for a new connection.

@@ -9,6 +9,8 @@ final class PathLink: PathHost, @unchecked Sendable {
     private(set) var controller: (any PathController)?
     /// Called before the host is asked for its confirmation.
     private var willAsk: () -> Void = {}
+    /// Called when the host has confirmed.
+    var onConfirmation: () -> Void = {}
     /// Set while there is a controller.
     private let loop = Mutex<(any EventLoop)?>(nil)
     private var pending: (answer: EventLoopPromise<Bool>, timer: Scheduled<Void>)?
@@ -22,7 +24,7 @@ final class PathLink: PathHost, @unchecked Sendable {
 
     /// The controller has ended.
     func close() {
-        (controller, willAsk) = (nil, {})
+        (controller, willAsk, onConfirmation) = (nil, {}, {})
         loop.withLock { $0 = nil }
         finish(isConfirmed: false)
     }
@@ -52,6 +54,7 @@ final class PathLink: PathHost, @unchecked Sendable {
     private func finish(isConfirmed: Bool) {
         guard let (answer, timer) = pending.take() else { return }
         timer.cancel()
+        if isConfirmed { onConfirmation() }
         answer.succeed(isConfirmed)
     }
 }

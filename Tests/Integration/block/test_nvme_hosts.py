@@ -2,6 +2,7 @@
 
 import contextlib
 import errno
+import uuid
 
 import pytest
 from harness.commands import Command
@@ -279,3 +280,45 @@ def test_wildcard_listeners_on_several_hosts(hosts, workspace):
         assert Controller(workspace, "10.77.1.2:4420", entries[0].subsystem, HOST, **options).size() == 8 << 20
         with pytest.raises((NVMeError, ConnectionError)):
             discover(workspace, "10.77.1.1:4420", OTHER, source=client.address)
+
+
+@pytest.mark.core
+@pytest.mark.long
+def test_attachment_is_bound_to_one_host_id(own_cluster):
+    site = Site(own_cluster())
+    ours, theirs = uuid.UUID(int=0x0102 << 100), uuid.UUID(int=7)
+    add = site.rbd.extended("attachment", "add", "--nvme", HOST, "disk")
+    subsystem = site.admit("disk")
+    host, twin = (site.connect(subsystem, host_id=each) for each in (ours, theirs))
+    script = add("--host-id", f"{str(ours).upper()}\n")
+    assert f"--hostid={ours}" in connect_lines(script)[0].text and f"{ours} /etc/nvme/hostid" in script
+    with pytest.raises(ConnectionError):
+        twin.write(0, NEW)
+    site.assert_refused(subsystem, host_id=theirs)
+    host.write(4096, NEW)
+    site.address = site.start_gateway("second")
+    site.assert_refused(subsystem, host_id=theirs)
+    assert site.read(subsystem, host_id=ours) == OLD
+
+    assert site.admit("disk", "--wait-for-space") == subsystem
+    (row,) = site.rbd.json("attachment", "ls", "disk")
+    assert (row["host_id"], row["wait_for_space"]) == (str(ours), True)
+    add.error("--host-id", "web", status=errno.EINVAL)
+    follow(site.nacre, add.error("--host-id", theirs, status=errno.EEXIST), "rbd attachment rm", "disk", HOST)
+    successor = site.admit("disk", "--host-id", theirs)
+    for each in subsystem, successor:
+        site.assert_refused(each, host_id=ours)
+    assert site.read(successor, host_id=theirs) == OLD
+
+
+def test_writes_of_an_attachment_wait_for_space(own_cluster):
+    site = Site(own_cluster())
+    host = site.connect(site.admit("disk", "--wait-for-space"))
+    host.write(0, NEW)
+    site.nacre("osd", "pool", "set-quota", "rbd", "max_bytes", "1K")
+    wait_until("the quota is reached", lambda: "POOL_FULL" in site.cluster.health_checks())
+    request = host.start_write(4 << 20, NEW)
+    wait_until("the write waits", lambda: "CLIENT_AWAITS_SPACE" in site.cluster.health_checks())
+    site.nacre("osd", "pool", "set-quota", "rbd", "max_bytes", 0)
+    host.finish(request)
+    assert host.read(4 << 20, 4096) == NEW

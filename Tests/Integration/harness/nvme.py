@@ -172,7 +172,8 @@ class Request:
 class Queue:
     """One connection. `tls` is a result of `tls_credentials`."""
 
-    def __init__(self, workspace, address, source="127.0.0.1", digests=False, tls=None):
+    def __init__(self, workspace, address, source="127.0.0.1", digests=False, tls=None, host_id=None):
+        self.host_id = host_id
         self.socket = connect_with_tls(workspace, source, address, *tls) if tls else connect_from(source, address)
         workspace.enter_context(self.socket).settimeout(TIMEOUT)
         self.digests, self.capsule_limit = digests, 8192
@@ -250,7 +251,7 @@ class Queue:
 
     def connect(self, subsystem, host, queue=0, controller=0xFFFF, keep_alive=0, entries=32, record_format=0):
         """Returns the id of the controller."""
-        host_id = uuid.uuid5(uuid.NAMESPACE_OID, host).bytes
+        host_id = (self.host_id or uuid.uuid5(uuid.NAMESPACE_OID, host)).bytes
         data = struct.pack("<16sH238x256s256s256x", host_id, controller, subsystem.encode(), host.encode())
         entry = command(FABRICS, CONNECT, queue << 16 | record_format, entries - 1, keep_alive)
         return self.execute(entry, data).result & 0xFFFF

@@ -109,7 +109,7 @@ package final class ImageRun {
         let deadline = site.now + UInt64(write.withinMilliseconds) * 1000
         while outcome == nil, site.now < deadline { site.events.step() }
         switch outcome ?? nil {
-        case .done where !write.isRefused, .failed where write.isRefused: break
+        case .done where !write.isRefused, .failed where write.isRefused, .lost where write.isRefused: break
         case let other: run.report(.plan, "\(Plan.Step.write(write))", other.map { "\($0)" } ?? "no answer")
         }
     }

@@ -46,26 +46,53 @@ struct AttachmentCommand: AsyncParsableCommand {
                 snapshot, which does not affect the image's writers.
                 """, valueName: "host-nqn"))
         var nvme: String?
+        @Option(
+            help: ArgumentHelp(
+                "Admit only the NVMe host that also has this id in its /etc/nvme/hostid. Others lose their paths.",
+                valueName: "uuid"))
+        var hostId: String?
         @Flag(help: "The holder may only read.") var readOnly = false
+        @Flag(help: "Let the holder's writes wait while the pool is full, instead of failing.") var waitForSpace = false
         @OptionGroup var clientOptions: ClientOptions
 
+        private var options: ImageAttachment.Options {
+            get throws(CommandError) {
+                guard let hostId else { return .init(waitsForSpace: waitForSpace) }
+                guard nvme != nil else {
+                    throw CommandError(
+                        errno: EINVAL, "only an NVMe host has a host id: add --nvme, or leave --host-id out",
+                        isUsage: true)
+                }
+                guard let id = UniqueID(String(hostId.filter { !$0.isWhitespace })), id != UniqueID(high: 0, low: 0)
+                else {
+                    throw CommandError(
+                        errno: EINVAL,
+                        "'\(Text.short(hostId))' is not a host id, which is a UUID: give the line of the host's /etc/nvme/hostid",
+                        isUsage: true)
+                }
+                return .init(hostID: id, waitsForSpace: waitForSpace)
+            }
+        }
+
         func run() async throws {
-            if let nvme { return try await admit(nvme) }
+            let options = try options
+            if let nvme { return try await admit(nvme, options) }
             let (spec, arguments) = try target.split(["holder"])
             guard !ImageAttachment.isNVMeHost(Name(arguments[0])) else {
                 throw CommandError(errno: EINVAL, "'\(Text.short(arguments[0]))' is an NVMe host: put --nvme before it")
             }
             try await clientOptions.images(in: spec.place) { images in
-                let added = try await images.addAttachment(
-                    for: Name(arguments[0]), isReadOnly: readOnly, to: spec.image)
+                let added = try await AttachmentRegistry(images).addAttachment(
+                    for: Name(arguments[0]), isReadOnly: readOnly, options: options, to: spec.image)
                 clientOptions.output.show(AttachmentRow(added), as: XMLNames("attachment")) { "\($0.number)" }
             }
         }
 
-        private func admit(_ host: String) async throws {
+        private func admit(_ host: String, _ options: ImageAttachment.Options) async throws {
             let spec = try target.split([], orSnapshot: true).spec
             try await clientOptions.rbd { cluster in
-                let row = try await HostAdmission(of: host, in: cluster).admit(to: spec, isReadOnly: readOnly)
+                let row = try await HostAdmission(of: host, in: cluster).admit(
+                    to: spec, isReadOnly: readOnly, options: options)
                 clientOptions.output.show(row, as: XMLNames("attachment")) { $0.nvme?.text ?? "" }
             }
         }
@@ -142,6 +169,10 @@ struct AttachmentRow: Report {
     var removing: Bool
     /// Absent for an attachment of the image itself.
     var snapshot: Name?
+    /// Absent if any host with the holder's NQN is admitted.
+    var hostId: String?
+    /// Absent if writes fail on a full pool.
+    var waitForSpace: Bool?
     /// Only for a host that was just admitted.
     var nvme: HostSetup?
 
@@ -153,10 +184,13 @@ struct AttachmentRow: Report {
         snapshot = header?.attachableSnapshot(attachment.snapshot)?.name
         (number, holder) = (attachment.number, attachment.holder)
         (readOnly, removing) = (attachment.isReadOnly, attachment.isBeingRemoved)
+        (hostId, waitForSpace) = (attachment.options.hostID?.description, attachment.options.waitsForSpace ? true : nil)
     }
 
     var access: String {
-        if let snapshot { return "reads @\(Text.clean(snapshot.text))" }
-        return removing ? "being removed" : readOnly ? "read-only" : "read-write"
+        let rights =
+            snapshot.map { "reads @\(Text.clean($0.text))" }
+            ?? (removing ? "being removed" : readOnly ? "read-only" : "read-write")
+        return rights + (waitForSpace == true ? ", waits for space" : "") + (hostId.map { ", host id \($0)" } ?? "")
     }
 }

@@ -32,7 +32,7 @@ struct HostAdmission: Sendable {
     }
 
     /// Attaches an image or a snapshot. Nothing changes if the host could not connect afterwards.
-    func admit(to spec: ImageSpec, isReadOnly: Bool) async throws -> AttachmentRow {
+    func admit(to spec: ImageSpec, isReadOnly: Bool, options: ImageAttachment.Options) async throws -> AttachmentRow {
         let named = try await cluster.images(in: spec.place)
         let (images, info) = try await named.leading(to: spec.image)
         try await monitors.send(NVMeRequest.admit, ["host": host], input: .empty)
@@ -41,9 +41,11 @@ struct HostAdmission: Sendable {
         if known.disks.count.isMultiple(of: Self.sweepInterval) { try await makeRoom(among: known.disks) }
         let attachment =
             if let snapshot = spec.snapshot {
-                try await AttachmentRegistry(named).addAttachment(for: Name(host), toSnapshot: snapshot, of: spec.image)
+                try await AttachmentRegistry(named).addAttachment(
+                    for: Name(host), toSnapshot: snapshot, options: options, of: spec.image)
             } else {
-                try await named.addAttachment(for: Name(host), isReadOnly: isReadOnly, to: spec.image)
+                try await AttachmentRegistry(named).addAttachment(
+                    for: Name(host), isReadOnly: isReadOnly, options: options, to: spec.image)
             }
         let record = try await NVMeDisk(attachment, of: info, in: images, cluster)
         do {

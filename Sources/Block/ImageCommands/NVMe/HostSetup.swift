@@ -14,6 +14,8 @@ struct HostSetup: ReadableReport {
         var subsystem: String
         var uuid: String
         var device: String
+        /// The only host id that is admitted.
+        var hostId: String?
     }
 
     var host: String
@@ -39,19 +41,23 @@ struct HostSetup: ReadableReport {
             Disk(
                 image: Name("\($0.spec)"), attachment: $0.attachment.number, readOnly: $0.attachment.isReadOnly,
                 subsystem: $0.record.subsystem, uuid: $0.record.uuid,
-                device: "/dev/disk/by-id/nvme-uuid.\($0.record.uuid)")
+                device: "/dev/disk/by-id/nvme-uuid.\($0.record.uuid)", hostId: $0.attachment.options.hostID?.description
+            )
         }.sorted { $0.image < $1.image }
         let targets = gateways.map { "--transport=tcp --traddr=\($0.host) --trsvcid=\($0.port)" }
         // By default, Linux tries to reconnect every ten seconds, and gives up after ten minutes.
         let options = "--ctrl-loss-tmo=-1 --reconnect-delay=2" + (key == nil ? "" : " --tls")
         connectCommands = disks.flatMap { disk in
-            targets.map { "nvme connect \($0) --nqn=\(disk.subsystem) --hostnqn=\(host) \(options)" }
+            targets.map {
+                "nvme connect \($0) --nqn=\(disk.subsystem) --hostnqn=\(host)\(disk.hostId.map { " --hostid=\($0)" } ?? "") \(options)"
+            }
         }
         persistCommands = Self.persistence(of: targets.map { "\($0) \(options)" }, host: host, cluster: cluster)
         checkCommands = disks.map {
             "[ $(\(Self.connected) | grep -cxF \($0.subsystem)) -ge \(targets.count) ] || "
                 + Self.failure("\($0.subsystem) lacks paths: see dmesg and the logs of the gateways")
         }
+        prepareCommands += Set(disks.compactMap(\.hostId)).sorted().map(Self.check(ofHostID:))
         if let key = self.key {
             prepareCommands += [
                 "command -v keyctl >/dev/null && systemctl enable --now tlshd || "
@@ -67,6 +73,12 @@ struct HostSetup: ReadableReport {
     }
 
     private static func failure(_ message: String) -> String { "{ echo '\(message)' >&2; exit 1; }" }
+
+    /// The service takes the id from this file. So a copy of the machine that gets a new one there stays out.
+    private static func check(ofHostID id: String) -> String {
+        "grep -qisF \(id) /etc/nvme/hostid || "
+            + failure("the disks are bound to the host id \(id), which is not in /etc/nvme/hostid")
+    }
 
     /// Linux ignores a namespace while another subsystem has its UUID.
     private static func disconnectionOfEarlierAttachments(of disk: Disk) -> String {

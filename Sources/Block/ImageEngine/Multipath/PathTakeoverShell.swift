@@ -68,6 +68,7 @@ extension ImageSession {
     /// The cookie of the session's watch. That of a path never changes.
     package var watchCookie: UInt64 { cookie }
     package var isAttached: Bool { image.tracker.path?.isAttached ?? false }
+    package var attachmentOptions: ImageAttachment.Options { image.tracker.path?.options ?? .init() }
     package var isBlocklisted: Bool { image.isShutOut }
     package var isTakingOrOwning: Bool { image.isTakingOrOwning }
 }

@@ -10,6 +10,7 @@ package struct PathTracker {
 
     /// False once the removal of the attachment has begun.
     package private(set) var isAttached = true
+    private(set) var options = ImageAttachment.Options()
     private let attachment: UInt64
     private let client: UInt64
     private var activeClient: UInt64?
@@ -26,6 +27,7 @@ package struct PathTracker {
 
     mutating func apply(_ header: ImageHeader, now: UInt64) {
         isAttached = header.attachments[attachment]?.isBeingRemoved == false
+        options = header.attachments[attachment]?.options ?? options
         guard activeClient != header.activePaths[attachment] else { return }
         activeClient = header.activePaths[attachment]
         if activeClient == nil { backoffEnd = 0 } else if !isNamed { backOff(for: 0, now: now) }

@@ -12,8 +12,8 @@ package protocol SubsystemDirectory: AnyObject, Sendable {
     /// The paths to the subsystems of a host, which has reached this server at `port`.
     func entries(for host: String, at port: NVMePort) async throws(OpenFailure) -> [DiscoveryEntry]
 
-    /// Admits a new controller. `peer` is the address and port of its admin queue.
-    func open(_ subsystem: String, for host: String, peer: String) async throws(OpenFailure) -> Admission
+    /// Admits a new controller. `id` is the host id, and `peer` the address and port of its admin queue.
+    func open(_ subsystem: String, for host: String, id: UniqueID, peer: String) async throws(OpenFailure) -> Admission
 }
 
 /// Where hosts reach a server.

@@ -28,6 +28,7 @@ struct HostConnection: @unchecked Sendable {
                 ? OpenFailure(.refused, "\(request.host) has a key: connect with --tls")
                 : OpenFailure(.unavailable, "the key of \(request.host) has just changed")
         }
-        return request.isForDiscovery ? nil : try await directory.open(request.subsystem, for: request.host, peer: peer)
+        return request.isForDiscovery
+            ? nil : try await directory.open(request.subsystem, for: request.host, id: request.hostID, peer: peer)
     }
 }

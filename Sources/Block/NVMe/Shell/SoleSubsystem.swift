@@ -20,7 +20,9 @@ package final class SoleSubsystem: SubsystemDirectory {
         [DiscoveryEntry(subsystem: Self.name, port: port)]
     }
 
-    package func open(_ subsystem: String, for host: String, peer: String) throws(OpenFailure) -> Admission {
+    package func open(_ subsystem: String, for host: String, id: UniqueID, peer: String) throws(OpenFailure)
+        -> Admission
+    {
         guard subsystem == Self.name else {
             throw OpenFailure(.notFound, "there is no subsystem \(subsystem): connect to \(Self.name)")
         }

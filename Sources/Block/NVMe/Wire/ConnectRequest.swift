@@ -11,6 +11,7 @@ package struct ConnectRequest: Sendable {
     let controllerID: UInt16
     let subsystem: String
     let host: String
+    let hostID: UniqueID
     /// The command's place in its queue.
     let slot: Int
 
@@ -27,6 +28,9 @@ package struct ConnectRequest: Sendable {
         (queueID, entries) = (UInt16(command.dword10 >> 16), Int(command.dword11 & 0xffff) + 1)
         (hasFlowControl, keepAliveMilliseconds) = (command.dword11 & 0x4_0000 == 0, command.dword12)
         controllerID = data.withUnsafeBytes { $0.integer(at: 16) }
+        hostID = data.withUnsafeBytes {
+            UniqueID(high: ($0.integer(at: 0) as UInt64).byteSwapped, low: ($0.integer(at: 8) as UInt64).byteSwapped)
+        }
         guard queueID <= (isForDiscovery ? 0 : NVMeLimits.ioQueues) else { throw .invalid(.queueID) }
         guard (2...NVMeLimits.queueEntries).contains(entries) else { throw .invalid(.queueSize) }
         guard queueID != 0 || controllerID == Self.anyController else { throw .invalid(.controllerID) }

@@ -74,10 +74,11 @@ package struct AttachmentRegistry: Sendable {
 
     // MARK: Adding
 
-    /// Adds an attachment. If the holder already has an attachment, returns it instead.
-    func addAttachment(
-        for holder: Name, isReadOnly: Bool = false, to name: Name
+    /// Adds an attachment. If the holder already has one, adds the options to that.
+    package func addAttachment(
+        for holder: Name, isReadOnly: Bool = false, options: ImageAttachment.Options = .init(), to name: Name
     ) async throws(RBDError) -> ImageAttachment {
+        try await requireLevel(for: options)
         guard (1...OwnershipLimits.maxHolderBytes).contains(holder.utf8.count) else {
             throw .invalid("the name of a holder has 1 to \(OwnershipLimits.maxHolderBytes) bytes: give another one")
         }
@@ -90,10 +91,13 @@ package struct AttachmentRegistry: Sendable {
             }
             if let known = attachments.all.first(where: { $0.holder == holder }) {
                 try requireReusable(known, isReadOnly: isReadOnly, of: name)
-                return known
+                guard let changed = try await AttachmentRegistry(active).add(options, to: known, of: info) else {
+                    continue
+                }
+                return changed
             }
             try requireRoom(beside: attachments.all, of: name)
-            let added = attachments.add(holder, isReadOnly: isReadOnly)
+            let added = attachments.add(holder, isReadOnly: isReadOnly, options: options)
             if info.header.hasExclusiveLock { try requireSingleWriter(among: attachments.all, of: name) }
             let stays = [ImageNaming.trashed, ImageNaming.removing].map {
                 ObjectOperation.compareOmap(key: $0, expected: nil)
@@ -110,9 +114,12 @@ package struct AttachmentRegistry: Sendable {
     }
 
     /// Lets a holder read a snapshot, or returns the attachment that it has. The image's writers are not affected.
-    package func addAttachment(for holder: Name, toSnapshot snapshotName: Name, of name: Name) async throws(RBDError)
+    package func addAttachment(
+        for holder: Name, toSnapshot snapshotName: Name, options: ImageAttachment.Options = .init(), of name: Name
+    ) async throws(RBDError)
         -> ImageAttachment
     {
+        try await requireLevel(for: options)
         if let reason = await images.pool.level.refusal(of: .attachments) {
             throw RBDError(errno: Errno.notSupported, reason)
         }
@@ -124,14 +131,45 @@ package struct AttachmentRegistry: Sendable {
             }
             var attachments = info.header.attachments
             if let known = attachments.ofSnapshots.first(where: { $0.holder == holder && $0.snapshot == snapshot }) {
-                return known
+                guard let changed = try await AttachmentRegistry(active).add(options, to: known, of: info) else {
+                    continue
+                }
+                return changed
             }
             attachments.renumberSnapshots { info.header.attachableSnapshot($0)?.id }
             try requireRoom(beside: attachments.ofSnapshots, of: name)
-            let added = attachments.add(holder, to: snapshot)
+            let added = attachments.add(holder, to: snapshot, options: options)
             if try await AttachmentRegistry(active).replaceAttachments(of: info, by: attachments) { return added }
         }
         throw .contended(images.displayName(name))
+    }
+
+    private func requireLevel(for options: ImageAttachment.Options) async throws(RBDError) {
+        guard options != .init(), let reason = await images.pool.level.refusal(of: .attachmentOptions) else { return }
+        throw RBDError(errno: Errno.notSupported, reason)
+    }
+
+    /// Nil if the header has changed meanwhile. Another host id needs a new attachment, so that the old one stays out.
+    private func add(_ options: ImageAttachment.Options, to known: ImageAttachment, of info: ImageInfo)
+        async throws(RBDError) -> ImageAttachment?
+    {
+        guard options != .init() else { return known }
+        if let bound = known.options.hostID, !options.admits(host: bound) {
+            throw RBDError(
+                errno: Errno.exists,
+                "attachment \(known.number) of image '\(images.displayName(info.name))' is bound to the host id \(bound): "
+                    + "remove it first with 'rbd attachment rm', which bars that host")
+        }
+        var attachments = info.header.attachments
+        attachments.set(
+            .init(
+                hostID: options.hostID ?? known.options.hostID,
+                waitsForSpace: options.waitsForSpace || known.options.waitsForSpace),
+            of: known.number)
+        guard try await replaceAttachments(of: info, by: attachments) else { return nil }
+        // Sessions that miss this see it when they renew their watches.
+        _ = try? await images.notifyHeaderChanged(of: info)
+        return attachments[known.number]
     }
 
     private func requireRoom(beside attachments: [ImageAttachment], of name: Name) throws(RBDError) {

@@ -16,7 +16,7 @@ import Wire
 
 /// The attachments of NVMe hosts as subsystems. Nothing is cached, and only the headers of a host's own images are read.
 ///
-/// Linux removes a disk after a final refusal. So a host is refused only if its attachment is certainly gone. After
+/// Linux removes a disk after a final refusal. So a host is refused only if its attachment is certainly gone, or bound to another id. After
 /// any other failure it is told to try again.
 final class AttachedSubsystems: SubsystemDirectory {
     private let cluster: Cluster
@@ -89,20 +89,30 @@ final class AttachedSubsystems: SubsystemDirectory {
             }
     }
 
-    func open(_ subsystem: String, for host: String, peer: String) async throws(OpenFailure) -> NVMe.Admission {
+    func open(_ subsystem: String, for host: String, id: UniqueID, peer: String) async throws(OpenFailure)
+        -> NVMe.Admission
+    {
         let known: NVMeHost = try await ask(NVMeRequest.host, ["host": host])
         do {
             if let record = known.disks.first(where: { $0.subsystem == subsystem }), let uuid = UniqueID(record.uuid),
                 let disk = try await AttachedDisk.find(record, of: host, in: cluster)
             {
+                if let bound = disk.attachment.options.hostID, bound != id {
+                    throw OpenFailure(
+                        .refused,
+                        "'\(disk.spec)' is bound to the host id \(bound), and this machine with the NQN \(host) has \(id): "
+                            + "give it an NQN of its own")
+                }
                 let path = try await images.openPath(
-                    to: disk.spec, id: disk.info.id, attachment: disk.attachment.number, for: peer)
+                    to: disk.spec, id: disk.info.id, attachment: disk.attachment.number, hostID: id, for: peer)
                 let bytes = [uuid.high, uuid.low].flatMap { withUnsafeBytes(of: $0.bigEndian, Array.init) }
                 return NVMe.Admission(
                     export: path, controllerID: path.controllerID, uuid: Bytes(bytes),
                     serial: String(record.uuid.filter(\.isHexDigit).prefix(20))
                 ) { await path.close() }
             }
+        } catch let failure as OpenFailure {
+            throw failure
         } catch {
             throw OpenFailure(.unavailable, "\(error)")
         }

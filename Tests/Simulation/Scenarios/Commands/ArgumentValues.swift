@@ -39,7 +39,7 @@ package enum ArgumentValues {
         "--object-size": ["4K", "16K", "64K", "1M"], "--order": [], "--image-format": ["2"],
         "--image-feature": ["layering"], "--stripe-unit": [], "--stripe-count": [], "--data-pool": ["$pool"],
         "--sparse-size": ["4K"], "--expires-at": ["tomorrow"], "--expired-before": ["tomorrow"], "--threshold": ["0"],
-        "--shared": ["tag"], "--nvme": [],
+        "--shared": ["tag"], "--nvme": [], "--host-id": [],
         "rbd --size": ["256K", "1M", "4M"], "rbd create image-spec": ["$new"],
         "rbd snap create snap-spec": ["$image@$newsnap"], "rbd info snap-spec": ["$image", "$snapped@$snap"],
         "rbd cp snap-spec": ["$image", "$snapped@$snap"],

@@ -35,8 +35,9 @@ package final class DiskModel {
             ?? formerSnapshots.filter { old in !snapshots.values.contains { $0 === old } }
     }
 
-    /// Call this before an attachment is requested for it.
-    package func attach(_ holder: String) -> Attachment {
+    /// Call this before an attachment is requested for it. One with a host id cuts off other machines of its holder.
+    package func attach(_ holder: String, excludesOthers: Bool) -> Attachment {
+        for other in attachments where excludesOthers && other.holder == holder { other.mayBeRemoved = true }
         let attachment = Attachment(holder: holder)
         attachments.append(attachment)
         hasAttachments = true

@@ -2,7 +2,7 @@
 package struct CheckedWrite: TextRecord {
     package var machine = "m0"
     package var block = 0
-    /// It must fail with an error of the gateway. Otherwise it must succeed.
+    /// It must fail. Otherwise it must succeed.
     package var isRefused = false
     package var withinMilliseconds = 120_000
 

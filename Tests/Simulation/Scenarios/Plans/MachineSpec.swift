@@ -24,6 +24,8 @@ package struct MachineSpec: TextRecord {
     package var timeoutSeconds = 0
     /// For NVMe. Machines from one template have the same.
     package var nqn = 0
+    /// For NVMe: it binds its attachment to its host id, which no other machine has.
+    package var isBound = false
     /// It first writes its whole disk.
     package var fills = false
     /// It does not wait for a write before it changes the same blocks again. Only one connection of NBD keeps their order.
@@ -35,7 +37,7 @@ package struct MachineSpec: TextRecord {
         [
             .init("name", \.name), .init("client", \.client), .init("disk", \.disk), .init("gateway", \.gateway),
             .init("connections", \.connections), .init("attached", \.isAttached), .init("timeout", \.timeoutSeconds),
-            .init("nqn", \.nqn), .init("fills", \.fills),
+            .init("nqn", \.nqn), .init("bound", \.isBound), .init("fills", \.fills),
             .init("overlaps", \.overlaps),
         ]
     }

@@ -104,6 +104,7 @@ final class StepDrawing {
         }
         if machine.client == .nvme {
             machine.nqn = dice.number(in: 0...nqns - 1)
+            machine.isBound = world.level > 11 && dice.chance(percent: 30)
         } else {
             machine.gateway = dice.number(in: 0...world.gateways - 1)
             if machine.client == .nbd { machine.connections = dice.pick(1, 2, 2, 4) }

@@ -2,6 +2,7 @@ import ClusterMap
 import Glibc
 import SimulatedLinux
 import Simulation
+import Wire
 
 /// Linux 6.1 with native multipath. It stays on an optimized path, and otherwise takes the first usable one. Requests wait
 /// while any path may return. As Linux does since 6.10, it gives a path up after a refusal with "do not retry".
@@ -12,8 +13,7 @@ final class LinuxNVMe: DiskDriver {
     let events: EventQueue
     let subsystem: String
     let nqn: String
-    /// At most 16 bytes, which no other machine has.
-    let id: String
+    let id: UniqueID
     private var paths: [NVMePath] = []
     private var current: NVMePath?
     private var waiting: [Request] = []
@@ -23,7 +23,7 @@ final class LinuxNVMe: DiskDriver {
     private(set) var failure: String?
 
     init(
-        _ subsystem: String, as nqn: String, id: String, at gateways: [Endpoint], from stack: NetworkStack,
+        _ subsystem: String, as nqn: String, id: UniqueID, at gateways: [Endpoint], from stack: NetworkStack,
         _ events: EventQueue
     ) {
         (self.subsystem, self.nqn, self.id, self.stack, self.events) = (subsystem, nqn, id, stack, events)

@@ -27,6 +27,8 @@ final class Machine {
     /// The objects of its disk, if they are known.
     var layout: DiskLayout?
     var attachment: Attachment?
+    /// When it has taken its disk back from a twin.
+    var returns: [UInt64] = []
     private unowned let site: Site
     private unowned let observer: any RequestObserver
     /// Oldest first.
@@ -51,6 +53,11 @@ final class Machine {
     var mayFail: Bool { disk.withImage.contains(where: \.mayFail) || attachment?.mayBeRemoved == true }
 
     var gateways: [Int] { spec.gateways(in: site.world) }
+
+    /// True for another machine with the same NQN and the same disk.
+    func isTwin(of other: Machine) -> Bool {
+        other !== self && other.disk === disk && spec.client == .nvme && other.spec.holder == spec.holder
+    }
 
     private var isOrdered: Bool { spec.overlaps && spec.keepsOrder }
 

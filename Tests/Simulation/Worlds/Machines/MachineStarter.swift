@@ -1,6 +1,7 @@
 import Foundation
 import Scenarios
 import SimulatedLinux
+import Wire
 
 /// Gives machines their disks.
 struct MachineStarter {
@@ -23,7 +24,8 @@ struct MachineStarter {
     /// Lets time pass until the machine has its disk. Otherwise it fails with the reason.
     func start(_ spec: MachineSpec) -> Result<Machine, Refusal> {
         guard let disk = names[spec.disk] else { return .failure(Refusal("no disk certainly has its name")) }
-        let (number, stack) = site.addMachine(), attachment = spec.holder.map(disk.attach)
+        let (number, stack) = site.addMachine(),
+            attachment = spec.holder.map { disk.attach($0, excludesOthers: spec.isBound) }
         guard let driver = driver(for: spec, disk, number: number, stack) else {
             return .failure(Refusal("it gets no attachment"))
         }
@@ -50,7 +52,7 @@ struct MachineStarter {
         var admission: Admission?
         if let holder = spec.holder {
             let words = ["rbd", "attachment", "add", spec.disk, spec.client == .nvme ? "--nvme=\(holder)" : holder]
-            admission = JSONDecoder.read(ask(words))
+            admission = JSONDecoder.read(ask(words + (spec.isBound ? ["--host-id=\(Self.hostID(of: number))"] : [])))
             guard admission != nil else { return nil }
         }
         let options = admission.map { ["attachment=\($0.number)"] } ?? []
@@ -72,10 +74,12 @@ struct MachineStarter {
         case .nvme:
             guard let subsystem = admission?.nvme?.disks.first?.subsystem else { return nil }
             return LinuxNVMe(
-                subsystem, as: MachineSpec.hostNQN(spec.nqn), id: "machine \(number)", at: used.map(\.nvmeAddress),
+                subsystem, as: MachineSpec.hostNQN(spec.nqn), id: Self.hostID(of: number), at: used.map(\.nvmeAddress),
                 from: stack, site.events)
         }
     }
+
+    private static func hostID(of machine: Int) -> UniqueID { UniqueID(high: 1, low: UInt64(machine)) }
 
     func layout(of spec: String) -> DiskLayout? {
         DiskLayout(json: ask(["rbd", "info", spec]), pool: spec.prefix { $0 != "/" }, in: site.cluster.newestMap)

@@ -74,7 +74,10 @@ final class NVMePath {
     {
         var names = [UInt8](zeros: 1024)
         names.set(16, little: controller, 2)
-        for (offset, text) in [(0, host.id), (256, host.subsystem), (512, host.nqn)] {
+        for (offset, word) in [(0, host.id.high), (8, host.id.low)] {
+            withUnsafeBytes(of: word.bigEndian) { names.set(offset, $0) }
+        }
+        for (offset, text) in [(256, host.subsystem), (512, host.nqn)] {
             Array(text.utf8).withUnsafeBytes { names.set(offset, $0) }
         }
         let keepAlive = number == 0 ? Int(Self.keepAliveTimeout / 1000) : 0

@@ -55,11 +55,25 @@ final class HealthOracle {
             let limit = period.fault.kind == .slowDisk ? Self.detection.ofSlowDisk : Self.detection.usual
             if period.start < run.ago(seconds: limit) { checkNaming(period.fault, report) }
         }
+        checkTwins(isReported: report.checks["NVME_HOST_SHARED"] != nil)
         guard report.isSilent else { return }
         if let unplaced, let unplacedSince, unplacedSince < run.ago(seconds: 20) {
             run.report(.health, "it is OK while a pool's rule finds too few OSDs", "pool \(unplaced.name)")
         }
         for machine in run.machines where machine.isRunning { checkWait(of: machine) }
+    }
+
+    private func checkTwins(isReported: Bool) {
+        if isReported, !run.machines.contains(where: { run.machines.contains(where: $0.isTwin) }) {
+            run.report(.health, "it reports two machines with one NQN, although there are none", "")
+        }
+        // A new controller counts anew, and each path counts alone.
+        let calm = run.faults.periods(withEffectSince: run.ago(seconds: 120)).isEmpty && !run.isDisrupted
+        for machine in run.machines where !isReported && calm && machine.isRunning && !machine.mayFail {
+            let recent = machine.returns.count { (run.ago(seconds: 120)...run.ago(seconds: 15)).contains($0) }
+            guard recent >= 3 * machine.gateways.count else { continue }
+            run.report(.identity, "two machines with one NQN write in turns, and health does not say so", machine.name)
+        }
     }
 
     private func checkWait(of machine: Machine) {

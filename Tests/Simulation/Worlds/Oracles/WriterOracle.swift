@@ -58,12 +58,13 @@ final class WriterOracle {
         guard let other = owner?.writer, let first = writer.firstAcknowledgement, first < other.firstChange,
             !disk.mayBeShared, !disk.mayFail, !mayReturn(writer, after: other.machine)
         else { return }
-        let pair = [machine, other.machine].map(\.spec)
-        let symptom =
-            pair.allSatisfy { $0.client == .nvme && $0.nqn == machine.spec.nqn }
-            ? "two machines with one NQN write in turns"
-            : "a displaced machine with \(machine.spec.client) writes again"
-        run.report(.identity, symptom, "\(machine.name) after \(other.machine.name)")
+        guard machine.isTwin(of: other.machine) else {
+            return run.report(
+                .identity, "a displaced machine with \(machine.spec.client) writes again",
+                "\(machine.name) after \(other.machine.name)")
+        }
+        // Nothing tells them apart, so health must warn.
+        machine.returns.append(run.now)
     }
 
     private func mayReturn(_ writer: Writer, after owner: Machine) -> Bool {
