@@ -40,4 +40,9 @@ public struct RBDError: Error, Hashable, Sendable, CustomStringConvertible {
     package static func contended(_ image: String) -> RBDError {
         RBDError(errno: Errno.busy, "image '\(image)' is being changed by someone else: try again")
     }
+
+    /// The name of an image or a snapshot has passed to another one.
+    package static func replaced(_ name: String) -> RBDError {
+        RBDError(errno: Errno.busy, "'\(name)' was renamed, moved or replaced meanwhile: check the name, and try again")
+    }
 }

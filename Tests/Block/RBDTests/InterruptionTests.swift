@@ -106,7 +106,7 @@ import RBD
     /// the rollback mark, because its clients would stop.
     @Test func openImageNeverGetsRollbackMark() async throws {
         var outcomes: Set<Bool> = []
-        for request in 0..<10 {
+        for request in 0..<11 {
             let bench = ImageBench()
             let info = try await bench.images.create("x", size: ByteCount(1 << 30))
             try await bench.images.createSnapshot("one", of: "x")

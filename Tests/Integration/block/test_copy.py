@@ -74,3 +74,11 @@ def test_export_of_an_image_in_use_is_consistent(images, workspace):
             assert start > 0 and end in (start, start + 1)
         counter.finish()
     assert images.snapshots("disk", "--all") == []
+
+
+@pytest.mark.parametrize("command", [("cp",), ("deep", "cp")])
+def test_copy_of_a_shared_image_is_shared_unless_features_are_given(images, command):
+    images.rbd("create", "--size", "1M", "--image-shared", "shared")
+    for name, options in ("same", ()), ("locked", ("--image-feature", "layering,exclusive-lock")):
+        images.rbd(*command, "--no-progress", "shared", f"{images.pool}/{name}", *options)
+        assert ("exclusive-lock" in images.rbd.json("info", name)["features"]) == bool(options)

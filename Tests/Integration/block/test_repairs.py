@@ -61,6 +61,9 @@ def test_blocks_that_no_snapshot_shares_are_overwritten_on_full_osds(start_pool)
     disk.write_at(0, MIB)
     Filler(images).fill()
     disk.write_at(0, MIB)
+    disk.discard(512, 65 * 1024)
+    with pytest.raises(nbd.Error, match="ENOSPC"):
+        disk.discard(2 * MIB + 512, 65 * 1024)
     for each in (disk, snapshot):
         each.check()
 

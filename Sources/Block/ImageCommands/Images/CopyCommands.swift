@@ -35,8 +35,9 @@ struct CopyOptions: ParsableArguments, TargetArguments {
                         of: spec.image, at: spec.snapshot, in: source, withSnapshots: withSnapshots)
                     // Later changes can then be exported relative to this snapshot.
                     history.namesEnd = withSnapshots && isNamed
-                    let options = try request.options(like: history.info.header.layout)
-                    let metadata = try await Images(pool: source).metadata(of: spec.image)
+                    var options = try request.options(like: history.info.header.layout)
+                    options.inheritSharing(from: history.info.header)
+                    let metadata = try await Images(pool: source).pinned(to: history.info).metadata(of: spec.image)
                     try await ImageImport.createAndFillImage(target.image, pool, history.info.header.size, options) {
                         creator in
                         try await ImageImport.withImporter(

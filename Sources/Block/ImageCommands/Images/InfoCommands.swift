@@ -102,6 +102,7 @@ extension RBDCommand {
                 let (images, info) = try await cluster.find(image)
                 let snapshot = try image.snapshot.map { try images.find($0, info) }
                 var report = ImageReport(info, snapshot)
+                report.rollback = RollbackReport(of: info, in: images)
                 if let pool = info.header.dataPool {
                     // Shows the pool's id if the pool no longer exists.
                     report.dataPool = try await cluster.map().pools[pool]?.name ?? Name("\(pool.rawValue)")
@@ -143,6 +144,7 @@ extension RBDCommand {
                             formerNames: former[$0.cookie])
                     })
                 report.migration = try await MigrationReport(of: info, in: images)
+                report.rollback = RollbackReport(of: info, in: images)
                 report.barred = try await FencingReport(from: info, in: images)
                 let attachments = AttachmentRow.all(in: info.header)
                 if info.header.attachments.areRequired || !attachments.isEmpty { report.attachments = attachments }
@@ -151,7 +153,9 @@ extension RBDCommand {
                         "\twatcher=\($1.address) \($1.address) cookie=\($1.cookie) (\($0.label($1.peers ?? [])))"
                             + ($1.formerNames.map { " as \($0.map(\.text).joined(separator: ","))" } ?? "") + "\n"
                     }
-                    let more = report.attachmentText + (report.barred?.text ?? "") + (report.migration?.text ?? "")
+                    let more =
+                        report.attachmentText + (report.barred?.text ?? "") + (report.migration?.text ?? "")
+                        + (report.rollback.map { "Rollback: \($0.text)\n" } ?? "")
                     return (watchers.isEmpty ? "Watchers: none" : "Watchers:\n" + watchers.joined())
                         + (watchers.isEmpty && !more.isEmpty ? "\n" : "") + more
                 }
@@ -234,6 +238,7 @@ private struct ImageReport: Report {
     /// The number of objects in a stripe.
     var stripeCount: UInt64?
     var mirroring: MirroringReport?
+    var rollback: RollbackReport?
 
     init(_ info: ImageInfo, _ snapshot: ImageSnapshot? = nil) {
         name = info.name
@@ -279,7 +284,21 @@ private struct ImageReport: Report {
             + (parent.map { "\tparent: \($0.text)\n\toverlap: \(TextFormat.bytes($0.overlap ?? 0))\n" } ?? "")
             + (stripeUnit.map { "\tstripe unit: \(TextFormat.bytes($0))\n" } ?? "")
             + (stripeCount.map { "\tstripe count: \($0)\n" } ?? "") + (mirroring?.text ?? "")
+            + (rollback.map { "\trollback: \($0.text)\n" } ?? "")
     }
+}
+
+/// A rollback that runs, or was interrupted.
+private struct RollbackReport: Codable {
+    /// The spec of its snapshot.
+    var target: String
+
+    init?(of info: ImageInfo, in images: Images) {
+        guard let rollback = UnfinishedRollback(of: info, in: images) else { return nil }
+        target = rollback.target
+    }
+
+    var text: String { "not complete; if it was interrupted, run `nacre rbd snap rollback \(target)`" }
 }
 
 /// The parent of an image, in the output of `rbd info` and `rbd ls -l`.
@@ -343,6 +362,8 @@ private struct ImageStatus: Report {
     var migration: MigrationReport?
     /// Absent if every client may change the image.
     var barred: FencingReport?
+    /// Absent unless the image is being rolled back.
+    var rollback: RollbackReport?
     /// Absent unless the image has or requires attachments.
     var attachments: [AttachmentRow]?
 

@@ -12,6 +12,7 @@ extension ImageMover {
                 let source = try await pool.sibling(old.images.pool.id, namespace: old.images.pool.namespace)
                 let target = try await pool.sibling(new.images.pool.id, namespace: new.images.pool.namespace)
                 let importer = DiffImporter(new.info.name, in: target, as: .migration, isNew: false)
+                importer.pin(new.info)
                 do {
                     try await ImageHistory.read(old.info, at: to, since: from, in: source, as: .migration) { record in
                         if case .bytes(let bytes) = record { copied.withLock { $0 += UInt64(bytes.count) } }

@@ -145,9 +145,9 @@ public struct ImageMover: Sendable {
         }
         let other = final ?? Name(ImageSnapshot.migrationPrefix + info.id)
         var options = options
+        options.inheritSharing(from: info.header)
         if options.features == nil {
             options.features = info.header.flattensDeeply ? [.exclusiveLock, .deepFlatten] : [.exclusiveLock]
-            options.isShared = options.isShared || !info.header.hasExclusiveLock
         }
         // Within a pool, the data stays in the same data pool.
         if target.pool.id == images.pool.id { options.knownDataPool = info.header.dataPool }

@@ -20,14 +20,16 @@ struct SnapshotRollback: Sendable {
     /// Restores an image to its state at a snapshot, including its size, and returns the sizes before and after.
     func run() async throws(RBDError) -> (before: ByteCount, after: ByteCount) {
         let seen = try await images.info(name)
-        _ = try images.find(snapshotName, seen)
+        let wanted = try images.find(snapshotName, seen)
         try await images.refreshClients(of: seen)
         let lease = try await images.takeLease(on: seen)
         do throws(RBDError) {
             let info = try await images.info(name)
             guard info.id == seen.id else { throw .contended(images.displayName(name)) }
             let snapshot = try images.find(snapshotName, info)
+            guard snapshot.id == wanted.id else { throw .replaced("\(images.displayName(name))@\(snapshotName)") }
             try AttachmentRegistry(images).requireNoNVMeHost(of: info)
+            try await RollbackIndex(images).add(info, lease)
             try await beginRollback(to: snapshot, info, lease)
             // The image cannot be opened now.
             try await images.blocklist(try await images.openHandles(of: info), of: info, for: lease)
@@ -39,6 +41,7 @@ struct SnapshotRollback: Sendable {
             guard try await images.performGuarded(steps + lease.endSteps, on: ImageNaming.header(info.id), name) else {
                 throw .contended(images.displayName(name))
             }
+            try? await RollbackIndex(images).remove(info.id, addedUnder: lease.value)
             try await ImageClones(images).detachFromParent(info.header.parents, info.id, name)
             try await images.requireWithVote(.write, on: info)
             progress?(1, 1)

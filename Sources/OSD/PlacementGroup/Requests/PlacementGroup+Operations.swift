@@ -210,7 +210,7 @@ extension PlacementGroup {
         return .done(.empty)
     }
 
-    /// True if the step needs no new space here: it overwrites data that no snapshot shares, or creates an object that
+    /// True if the step needs no new space here: it overwrites or discards data that no snapshot shares, or creates an object that
     /// exists. A member whose copy is allocated differently may still refuse it.
     private func isInPlaceOverwrite(_ step: ObjectOperation, in execution: Execution) -> Bool {
         let draft = execution.draft
@@ -220,8 +220,21 @@ extension PlacementGroup {
         case .write(let offset, let data): range = offset..<offset + UInt64(data.count)
         case .writeSame(let offset, let length, _): range = offset..<offset + length
         case .writeFull(let data) where store.size(in: draft) == UInt64(data.count): range = 0..<UInt64(data.count)
+        case .zero(let offset, let length):
+            guard store.layoutSummary(of: draft.object) == nil, length > 0 else { return false }
+            // Only its partial blocks are written again, unless they are holes.
+            let size = PGLimits.blockSize
+            return [offset, offset + length].filter { $0 % size != 0 }.map { $0 / size * size }.allSatisfy { start in
+                let stored = store.extents(of: draft.object, offset: start, length: size)
+                return draft.keepsBlocks && stored.allSatisfy { isInPlaceOverwrite(of: $0, in: execution) }
+            }
         default: return false
         }
+        return isInPlaceOverwrite(of: range, in: execution)
+    }
+
+    private func isInPlaceOverwrite(of range: Range<UInt64>, in execution: Execution) -> Bool {
+        let draft = execution.draft
         // Each refused write grows the member's missing set, which must fit into a message.
         guard !members.contains(where: { $0.isFull && $0.missing.count >= PGLimits.missingObjects / 2 }) else {
             return false

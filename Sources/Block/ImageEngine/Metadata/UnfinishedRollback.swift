@@ -1,0 +1,26 @@
+import Protocol
+import Wire
+
+/// A rollback that runs, or was interrupted.
+package struct UnfinishedRollback: Sendable {
+    private let label: String
+    /// The spec of its snapshot.
+    package let target: String
+
+    /// Nil if the image is not being rolled back.
+    package init?(of info: ImageInfo, in images: Images) {
+        guard let snapshot = info.header.snapshots.first(where: { $0.id == info.header.rollingBack }) else {
+            return nil
+        }
+        label = images.displayName(info.name)
+        target = "\(label)@\(ImageSpec.displayName(snapshot.name))"
+    }
+
+    /// The error of an operation that must wait for it.
+    package var refusal: RBDError {
+        RBDError(
+            errno: Errno.busy,
+            "image '\(label)' is being rolled back: wait until that finishes, or run 'rbd snap rollback \(target)' if it "
+                + "was interrupted")
+    }
+}
