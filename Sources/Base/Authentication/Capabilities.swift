@@ -152,6 +152,8 @@ public struct PoolRights: Hashable, Sendable {
     /// reports.
     private var writeGrants: [OSDGrant] { grants.filter { $0.rights.contains(.write) && $0.allowsSnapshots } }
 
+    package var mayReadAnyObject: Bool { poolWide.contains(.read) || grants.contains { $0.rights.contains(.read) } }
+
     /// Whether the client may change any object at all.
     public var mayWriteAnyObject: Bool { poolWide.contains(.write) || !writeGrants.isEmpty }
 

@@ -11,6 +11,7 @@ public final class GatewayActivity: Sendable {
         var events: [GatewayReport.Incident] = []
         var onChange: @Sendable () -> Void = {}
         var ceph = CephImages()
+        var interruptedRollbacks: [String] = []
     }
     private let state = Mutex(State())
     /// The cache that the clones on all loops share.
@@ -79,6 +80,18 @@ public final class GatewayActivity: Sendable {
     /// The request to an image that has waited longest, and what it waits for.
     package func longestWait() async -> (seconds: UInt64, reason: String)? {
         await queryAllLoops(\.longestWait).compactMap(\.self).max { $0.seconds < $1.seconds }
+    }
+
+    /// A line for each client whose image is in a place that the gateway's key does not allow.
+    package func cutOffClients() async -> [String] { await queryAllLoops(\.cutOffClients).flatMap(\.self) }
+
+    /// A line for each NVMe path that keeps taking its image back.
+    package func competingPaths() async -> [String] { await queryAllLoops(\.competingPaths).flatMap(\.self) }
+
+    /// As the last search has found them.
+    package var interruptedRollbacks: [String] {
+        get { state.withLock(\.interruptedRollbacks) }
+        set { state.withLock { $0.interruptedRollbacks = newValue } }
     }
 
     /// Lets all requests that wait for rate limits proceed.

@@ -45,7 +45,9 @@ final class GatewayContext: Sendable {
             .refused(let owner):
             use.recordEvent(spec, "\(client) was displaced by \(ImageSpec.displayName(owner.name))")
         case .shutOut: use.recordEvent(spec, "the session of \(client) was blocklisted")
-        case .lost, .barred: break
+        case .barred:
+            use.recordEvent(spec, "\(client) is cut off: the gateway's key does not allow the image's new place")
+        case .lost: break
         }
     }
 }

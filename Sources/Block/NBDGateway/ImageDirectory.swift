@@ -78,8 +78,10 @@ public final class ImageDirectory: ExportDirectory {
     }
 
     func prepare(_ disk: ImageExport, for peer: String, _ found: FoundImage) async {
+        let attachment = found.options.attachment.flatMap { found.info.header.attachments[$0] }
         await disk.prepareForClient(
-            peer, isDevice: found.options.connection != nil, waitsForSpace: waitsForSpace || found.options.waitsForSpace
+            peer, isDevice: found.options.connection != nil,
+            waitsForSpace: waitsForSpace || found.options.waitsForSpace || attachment?.options.waitsForSpace == true
         )
         if found.isFormerName { await disk.image.isUsed(byFormerName: found.spec.image, of: found.requestedPool) }
     }
@@ -120,7 +122,9 @@ public final class ImageDirectory: ExportDirectory {
             found.name, at: spec.snapshot, in: try await shared.loop.localHandle(found.pool), for: user,
             report: { [gateway] in gateway.record($0, of: user, about: spec) }, receiver: { ExportReceiver($0) })
         do {
-            guard image.info.id == found.info.id else { throw FoundImage.renameInProgressError(spec) }
+            guard image.info.id == found.info.id, image.openedSnapshot == found.snapshot?.id else {
+                throw FoundImage.renameInProgressError(spec)
+            }
             try await shared.limits.add(image)
             return try await image.loop.submit { [gateway, sharedImages] in
                 ImageExport(found, key: key, image: image, isSingleConnection: isAlone, at: shared, of: gateway) {

@@ -40,6 +40,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     let limits: ExportLimits
     /// Set if changes wait for space.
     private var waiting: WaitingWrites?
+    private(set) var takeovers = TakeoverCount()
     /// Drops dead clients once another writer has the image.
     private var sweep: RepeatedTask?
     private let gateway: GatewayContext
@@ -76,13 +77,24 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
         guard isDevice || waitsForSpace else { return }
         try? await image.loop.submit { [self] in
             if isDevice { devices.insert(peer) }
-            guard waitsForSpace, waiting == nil else { return }
-            waiting = WaitingWrites(image)
-            // On shutdown, disconnect the clients, so that they resend the waiting writes to the next gateway.
-            waiting?.onProbe = { [weak self, gateway] in
-                if gateway.isStopping, !gateway.isHandingOver { self?.disconnectAll() }
-            }
+            if waitsForSpace { waitForSpace() }
         }.get()
+    }
+
+    /// From now on, changes wait for space. Call this on the loop.
+    func waitForSpace() {
+        guard waiting == nil else { return }
+        waiting = WaitingWrites(image)
+        // On shutdown, disconnect the clients, so that they resend the waiting writes to the next gateway.
+        waiting?.onProbe = { [weak self, gateway] in
+            if gateway.isStopping, !gateway.isHandingOver { self?.disconnectAll() }
+        }
+    }
+
+    /// The host of this NVMe path has confirmed a takeover.
+    func pathTookOver() {
+        guard takeovers.record(at: .now()) else { return }
+        gateway.record("\(clients.first ?? "a path") keeps taking it back: two machines may have one NQN", about: spec)
     }
 
     /// A change that is being tried again appears twice. Read this on the loop.

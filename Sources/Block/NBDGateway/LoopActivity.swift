@@ -49,6 +49,16 @@ final class LoopActivity: @unchecked Sendable {
         exports.map { ($0.spec, $0.image.statistics) }
     }
 
+    var cutOffClients: [String] {
+        incidents(\.image.lacksAccess).map {
+            "\($0.text) is cut off from \($0.image), which the gateway's key no longer allows"
+        }
+    }
+
+    var competingPaths: [String] {
+        incidents { $0.takeovers.isCompeting(at: .now()) }.map { "\($0.text) keeps taking \($0.image) back" }
+    }
+
     /// The request that has waited longest, and what it waits for.
     var longestWait: (seconds: UInt64, reason: String)? {
         let waits = exports.compactMap { export in export.image.longestWait.map { (export.spec, $0) } }

@@ -48,6 +48,9 @@ package struct DaemonReport: Report, Hashable, Sendable {
     /// Why an S3 gateway cannot serve correctly, and the rules of buckets that it has found invalid.
     package var faults: [String]?
     package var invalidRules: [String]?
+    /// A line for each NVMe path that keeps taking its image back, and for each rollback that no command continues.
+    package var competingPaths: [String]?
+    package var interruptedRollbacks: [String]?
     /// True for the last report of a daemon that shuts down.
     package var isLeaving: Bool?
 

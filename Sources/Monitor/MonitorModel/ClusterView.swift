@@ -1,6 +1,7 @@
 import ClusterMap
 import ClusterState
 import Protocol
+import Reports
 import Wire
 
 /// Everything that a command may read: the stored state, and the reports of OSDs.
@@ -21,6 +22,8 @@ package struct ClusterView {
     package let peerLevels: () -> (osds: [OSDID: FormatLevel], clients: [String: FormatLevel])
     /// The connected entities, as they have authenticated.
     package let connectedEntities: () -> Set<String>
+    /// The connected clients that have authenticated, in order.
+    package let clientsWithKeys: () -> [AccessQuery.Client]
     /// The monitors; empty when only one is simulated.
     package let quorum: [QuorumMember]
     /// Reads the encoded first map.
@@ -55,7 +58,8 @@ package struct ClusterView {
         identity: MonitorIdentity, map: OSDMap, pgs: PGTable, watch: OSDTracker, wallSeconds: UInt64,
         records: MonitorRecords, unguessable: @escaping (Int) -> Bytes, osdsWithKey: @escaping () -> Set<OSDID>,
         peerLevels: @escaping () -> (osds: [OSDID: FormatLevel], clients: [String: FormatLevel]),
-        connectedEntities: @escaping () -> Set<String>, quorum: [QuorumMember], firstMap: @escaping () -> Bytes,
+        connectedEntities: @escaping () -> Set<String>, clientsWithKeys: @escaping () -> [AccessQuery.Client],
+        quorum: [QuorumMember], firstMap: @escaping () -> Bytes,
         lines: [LogLine], gateways: GatewayTracker, duplicateOSDs: [OSDID: Endpoint], started: [String: String],
         leaderSince: UInt64,
         lockSilence: UInt64, schedules: [PoolID: ScheduleReport], services: ServiceTracker,
@@ -73,6 +77,7 @@ package struct ClusterView {
         self.osdsWithKey = osdsWithKey
         self.peerLevels = peerLevels
         self.connectedEntities = connectedEntities
+        self.clientsWithKeys = clientsWithKeys
         self.quorum = quorum
         self.firstMap = firstMap
         self.lines = lines

@@ -30,6 +30,8 @@ package struct DaemonTracker {
         func wholeLine(_ text: String) -> String { Text.clean(String(text.prefix(MonitorBounds.line))) }
         kept.faults = report.faults?.prefix(Self.listLimit).map(wholeLine)
         kept.invalidRules = report.invalidRules?.prefix(Self.listLimit).map(wholeLine)
+        kept.competingPaths = report.competingPaths?.prefix(Self.listLimit).map(wholeLine)
+        kept.interruptedRollbacks = report.interruptedRollbacks?.prefix(Self.listLimit).map(wholeLine)
         seen[key] = (kept, now)
     }
 

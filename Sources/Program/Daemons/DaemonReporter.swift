@@ -11,6 +11,10 @@ struct DaemonReporter: Sendable {
         var wait: DaemonReport.Wait?
         var faults: [String]?
         var invalidRules: [String]?
+        /// The clients that have lost access to their images.
+        var cutOffClients: [String] = []
+        var competingPaths: [String]?
+        var interruptedRollbacks: [String]?
     }
 
     private let task: Task<Void, Never>
@@ -55,7 +59,8 @@ struct DaemonReporter: Sendable {
         var report = report, troubles: [ClientProblems] = []
         for connection in [cluster] + more.connections { troubles.append(await connection.sampleProblems()) }
         (report.faults, report.invalidRules) = (more.faults, more.invalidRules)
-        report.failures = Set(troubles.flatMap(\.failures)).sorted()
+        (report.competingPaths, report.interruptedRollbacks) = (more.competingPaths, more.interruptedRollbacks)
+        report.failures = more.cutOffClients + Set(troubles.flatMap(\.failures)).sorted()
         report.wait = troubles.compactMap(\.oldest).max { $0.milliseconds < $1.milliseconds }.map {
             .init(
                 seconds: $0.milliseconds / 1000, pgid: "\($0.group)", osd: $0.osd?.rawValue,

@@ -122,6 +122,8 @@ package struct NBDConfiguration: Sendable {
             switch event {
             case .turnedAway(let peer, let reason): logger.warning("turned away \(peer): \(reason)")
             case .opened(_, let export, let peer): logger.notice("\(peer) uses \(export)")
+            case .droppedLateChange(let peer, let export):
+                logger.warning("dropped a late write to \(export): \(peer) had given up its connection")
             case .connected, .ended: break
             }
         }
@@ -258,14 +260,18 @@ extension RunningDaemon {
         }
         let report = configuration.baseReport(nvme)
         let schedules = Task { await cluster.keepSchedules { logger.warning("\($0)") } }
+        let rollbacks = Task { await cluster.watchRollbacks { images.use.interruptedRollbacks = $0 } }
         let reporter = GatewayReporter(cluster, report, images.use)
         let troubleReporter = DaemonReporter(cluster, kind: "nbd", name: report.name) {
             let wait = await images.use.longestWait()
             return .init(
-                connections: await loops.furtherConnections, wait: wait.map { .init(seconds: $0, reason: $1) })
+                connections: await loops.furtherConnections, wait: wait.map { .init(seconds: $0, reason: $1) },
+                cutOffClients: await images.use.cutOffClients(), competingPaths: await images.use.competingPaths(),
+                interruptedRollbacks: images.use.interruptedRollbacks)
         }
         @Sendable func willStop() {
             schedules.cancel()
+            rollbacks.cancel()
             images.willStop()
         }
         if let handed = await configuration.predecessor?.takeConnections(logger) {

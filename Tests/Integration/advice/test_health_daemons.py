@@ -1,9 +1,12 @@
 """The advice about monitors, gateways and the places of OSDs leads out."""
 
+import uuid
+
 import pytest
 from harness.dashboard import Dashboard
-from harness.disks import assert_same
+from harness.disks import assert_same, wait_until_closed
 from harness.health_advice import KEPT, Advice, check_image, renew_pool, store_image
+from harness.nvme import Controller, host_nqn, retrying
 from harness.processes import wait_until
 from harness.webhook import Receiver
 
@@ -132,6 +135,46 @@ def test_nvme_hosts_without_gateway(own_cluster, workspace):
     cluster.rbd("snap", "rm", "disk@s")
     advice.run("nvme prune", host=host)
     assert "NVME_NO_GATEWAY" not in cluster.health_checks()
+
+
+def test_two_machines_with_one_nqn(own_cluster, workspace):
+    cluster, address, host = own_cluster(), workspace.address(), host_nqn(1)
+    cluster.start_gateway("nvme", "--nvme-listen", address)
+    cluster.create_pool("rbd")
+    cluster.create_image("disk")
+    subsystem = cluster.rbd.json("attachment", "add", "--nvme", host, "disk")["nvme"]["disks"][0]["subsystem"]
+    ids = [uuid.UUID(int=number) for number in (1, 2)]
+    machines = [Controller(workspace, address, subsystem, host, host_id=each) for each in ids]
+    for machine in machines * 2 + machines[:1]:
+        retrying(lambda machine=machine: machine.write(0, bytes(4096)))
+    advice = Advice(cluster.nacre, "NVME_HOST_SHARED", "rbd/disk")
+    assert "two machines may have one NQN" in cluster.nacre("log", "last")
+    advice.run("rbd attachment add", nqn=host, id=ids[1], image="disk")
+    advice.wait_for_end()
+
+
+def test_interrupted_rollback(own_cluster, workspace):
+    cluster = own_cluster()
+    nacre = cluster.nacre
+    nacre("osd", "pool", "create", "single", 8, "--size", 1, "--yes-i-really-mean-it")
+    store_image(nacre, "rbd/kept", "--data-pool", "single")
+    cluster.rbd("snap", "create", "kept@good")
+    cluster.write_image("kept", bytes(4096))
+    wait_until_closed(cluster.rbd, "kept")
+    cluster.stop("osd.0")
+    command = cluster.rbd.spawn("rollback", "snap", "rollback", "kept@good")
+    wait_until("it has begun", lambda: "rollback" in cluster.rbd.json("info", "kept"))
+    command.kill()
+    cluster.start_again()
+    for text in (
+        *(cluster.rbd(each, "kept") for each in ("info", "status")),
+        *(cluster.rbd.error("snap", *each) for each in (("create", "kept@new"), ("rm", "kept@good"), ("purge", "kept"))),
+    ):
+        assert "rbd snap rollback rbd/kept@good" in text
+    advice = Advice(nacre, "ROLLBACK_INTERRUPTED", timeout=180)
+    advice.run("rbd snap rollback")
+    check_image(nacre)
+    advice.wait_for_end()
 
 
 def test_refusing_webhook(own_cluster, workspace):

@@ -56,6 +56,10 @@ extension RBDCommand {
                         spec.image, to: target == spec ? nil : target?.image,
                         in: try await cluster.images(in: location),
                         options: options)
+                    if let clients = try? await cluster.clientsCutOff(byMigrationOf: spec.image, in: images) {
+                        Notice.printMessage(
+                            "the commit would cut off \(clients): give it access to the new place first")
+                    }
                 }
             }
         }
@@ -81,12 +85,13 @@ extension RBDCommand {
             static let configuration = CommandConfiguration(
                 commandName: "commit", abstract: "Switch all clients to the new image, and remove the old one.")
             @OptionGroup var target: ImageOptionsGroup
-            @Flag(help: "For scripts written for Ceph: images with clones are not moved.") var force = false
+            @Flag(help: "Also if that cuts off clients whose keys do not allow the new place.") var force = false
             @OptionGroup var progress: ProgressOptions
             @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 let spec = try target.imageSpec
                 try await clientOptions.rbd { cluster in
+                    try await cluster.requireClientsToFollow(migrationOf: spec, isForced: force)
                     try await progress.runInterruptible("Commit image migration") {
                         try await cluster.migrator(spec.place).commit(spec.image, progress: $0)
                     }
@@ -115,6 +120,19 @@ extension RBDCommand {
 extension Cluster {
     /// Migrates images out of a pool or namespace.
     func migrator(_ location: PoolSpec) async throws -> ImageMover { ImageMover(in: try await existingPool(location)) }
+
+    /// Throws EPERM if a commit would cut clients off. With `isForced`, it only names them.
+    func requireClientsToFollow(migrationOf spec: ImageSpec, isForced: Bool) async throws {
+        guard let clients = try await clientsCutOff(byMigrationOf: spec.image, in: images(in: spec.place)) else {
+            return
+        }
+        guard isForced else {
+            throw CommandError(
+                errno: EPERM,
+                "the commit of '\(spec)' would cut off \(clients): give it access to the new place, or add --force")
+        }
+        Notice.printMessage("this cuts off \(clients)")
+    }
 }
 
 /// The migration of an image, in the output of `rbd status`.

@@ -301,7 +301,8 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
 
     // MARK: Tickets
 
-    private func requestTickets() {
+    /// The tickets arrive before the reply to any later command.
+    package func requestTickets() {
         guard authenticator?.wantsTickets == true else { return }
         send(.wantTickets)
         waitForTickets(seconds: MonitorClientLimits.ticketSeconds)

@@ -282,6 +282,14 @@ public final class RADOSPool: ObjectPool {
         return (try? await loop.submit { state.value.map?.isBlocklisted(client) }.get()) == true
     }
 
+    /// Makes the OSDs use the present capabilities of the client's key. They otherwise keep those of its ticket for up to
+    /// two hours.
+    package func renewRights() async {
+        loop.execute { [state] in state.value.requestTickets() }
+        _ = try? await command(["version"], [:])
+        _ = try? await loop.submit { [state] in state.value.restartSessions() }.get()
+    }
+
     /// Sends a command about the pool to the monitors.
     package func command(
         _ words: [String], _ more: [String: String], input: Bytes = .empty,

@@ -255,9 +255,23 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
             {
                 continue
             }
-            messenger.close(session.id)
-            osds[session.id.index] = nil
-            sessions[index] = nil
+            endSession(at: index)
+        }
+    }
+
+    private func endSession(at index: Int) {
+        guard let session = sessions[index].take() else { return }
+        messenger.close(session.id)
+        osds[session.id.index] = nil
+    }
+
+    func requestTickets() { if monitors.isReachable { monitors.requestTickets() } }
+
+    /// New sessions present the newest ticket.
+    func restartSessions() {
+        for index in sessions.indices where sessions[index] != nil && !isStopped {
+            endSession(at: index)
+            objecter.sessionReset(with: OSDID(Int32(index)))
         }
     }
 

@@ -626,6 +626,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
                 Set(sessions.withKey.compactMap { sessions[$0] }.filter(\.isConnected).compactMap(\.peer.osd))
             },
             peerLevels: { [sessions] in sessions.levels }, connectedEntities: { [sessions] in sessions.entities },
+            clientsWithKeys: { [sessions] in sessions.clientsWithKeys },
             quorum: process.monitors, firstMap: process.firstMap,
             lines: health.lines, gateways: gateways,
             duplicateOSDs: duplicateOSDs.endpoints(now: process.nowMilliseconds),

@@ -144,6 +144,15 @@ struct SessionTable {
         Set(sessions.values.filter(\.isConnected).compactMap(\.peer.authenticatedPeer?.entity))
     }
 
+    var clientsWithKeys: [AccessQuery.Client] {
+        let clients = sessions.values.filter { $0.isConnected && $0.peer.role == .client }.compactMap { session in
+            session.peer.authenticatedPeer.map {
+                AccessQuery.Client(name: String(session.peer.name.trimmingPrefix("client.")), entity: $0.entity)
+            }
+        }
+        return Set(clients).sorted { ($0.name, $0.entity) < ($1.name, $1.entity) }
+    }
+
     mutating func markHasKey(_ id: SessionID) { sessions[id]?.hasKey = true }
 
     mutating func setConnected(_ id: SessionID, _ isConnected: Bool) { sessions[id]?.isConnected = isConnected }

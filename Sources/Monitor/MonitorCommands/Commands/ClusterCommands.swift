@@ -138,6 +138,7 @@ package enum ClusterCommands {
         "backup schedule add": .change(BackupScheduleCommands.add),
         "backup schedule rm": .change(BackupScheduleCommands.remove),
         "backup schedule ls": .read(BackupScheduleCommands.list),
+        AccessQuery.command: .read(ClientAccess.query),
         "time confirm": .read(ScheduleCommands.confirmTime),
         "osd images": .read(PerformanceCommands.imageUseReports),
         "host drain": .change(HostCommands.drain),

@@ -113,8 +113,10 @@ package enum CommandTable {
         do throws(CommandFailure) {
             // A command that is refused half-way must leave no change behind.
             var attempt = draft
-            let result = try change(&attempt, view, CommandArguments(request))
+            var result = try change(&attempt, view, CommandArguments(request))
             try StretchGuard.review(&attempt, after: draft, view)
+            let warnings = ClientAccess.warnings(after: attempt, before: draft, view)
+            if !warnings.isEmpty { result.message = (warnings + [result.message]).joined(separator: "\n") }
             draft = attempt
             return reply(request, result)
         } catch {

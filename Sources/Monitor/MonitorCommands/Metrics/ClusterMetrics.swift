@@ -73,7 +73,8 @@ extension ClusterMetric {
     static let checks: [(name: String, severity: HealthReport.Severity)] =
         [
             ("DAEMON_OLD_VERSION", .warning), ("GATEWAY_DOWN", .warning), ("GATEWAY_REFUSED", .warning),
-            ("HOST_NAME_SHARED", .warning), ("NVME_NO_GATEWAY", .warning),
+            ("HOST_NAME_SHARED", .warning), ("NVME_NO_GATEWAY", .warning), ("NVME_HOST_SHARED", .warning),
+            ("ROLLBACK_INTERRUPTED", .warning),
             ("MON_CLOCK_SKEW", .warning), ("MON_COPY", .warning), ("MON_DISK_LOW", .warning), ("MON_DOWN", .warning),
             ("MON_EVEN", .warning),
             ("OBJECT_UNFOUND", .warning), ("OSDMAP_FLAGS", .warning), ("OSD_DISK_DOWN", .warning),

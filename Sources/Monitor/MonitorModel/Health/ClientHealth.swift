@@ -34,6 +34,16 @@ extension ClusterView {
             }
         }
         add("JOB_FAILING", .warning, "\(jobs.count) background job(s) keep failing", jobs.count, jobs)
+        let paths = reports.flatMap { report in
+            (report.competingPaths ?? []).map { "\($0), through gateway \(report.name)" }
+        }
+        add(
+            "NVME_HOST_SHARED", .warning, "\(paths.count) NVMe path(s) compete with another machine", paths.count, paths
+        )
+        let rollbacks = Set(reports.flatMap { $0.interruptedRollbacks ?? [] }).sorted()
+        add(
+            "ROLLBACK_INTERRUPTED", .warning, "\(rollbacks.count) image(s) are half rolled back", rollbacks.count,
+            rollbacks)
         let faults = reports.flatMap { report in (report.faults ?? []).map { "\(report.kind) \(report.name): \($0)" } }
         add("S3_GATEWAY_FAULT", .warning, "S3 gateways have \(faults.count) fault(s)", faults.count, faults)
         let rules = Set(reports.flatMap { $0.invalidRules ?? [] }).sorted()

@@ -86,6 +86,10 @@ package enum HealthAdvice {
             "POOL_NO_REDUNDANCY":
                 "one failed disk loses data: with three OSDs, run `nacre osd pool set POOL size 3`, or mute this check",
             "GATEWAY_DOWN": "start them; `nacre gateway rm NAME` forgets one that is gone for good",
+            "NVME_HOST_SHARED":
+                "two machines with one NQN damage these disks: stop one, give it a new /etc/nvme/hostnqn and hostid, and "
+                + "bind the disks to the other with `nacre rbd attachment add --nvme NQN --host-id ID IMAGE`",
+            "ROLLBACK_INTERRUPTED": "these images cannot be opened until the command in each line has ended",
             "NVME_NO_GATEWAY":
                 "start a gateway with --nvme-listen; `nacre nvme prune HOST` forgets disks that are gone",
             "DASHBOARD_CERTIFICATE":

@@ -23,7 +23,9 @@ extension MonitorRecords {
 
     /// The current capabilities of an entity, which may differ from those at the time it connected. None if it was
     /// removed.
-    package func capabilities(of peer: AuthenticatedPeer) -> Capabilities {
-        EntityName(peer.entity).flatMap { entity($0) }.map { Capabilities(words: $0.capabilities) } ?? Capabilities([:])
+    package func capabilities(of peer: AuthenticatedPeer) -> Capabilities { capabilities(ofEntity: peer.entity) }
+
+    package func capabilities(ofEntity name: String) -> Capabilities {
+        EntityName(name).flatMap { entity($0) }.map { Capabilities(words: $0.capabilities) } ?? Capabilities([:])
     }
 }
