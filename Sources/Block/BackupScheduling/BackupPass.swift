@@ -124,6 +124,7 @@ struct BackupPass: Sendable {
     ) async throws -> BackupOutcome? {
         onEvent(.began(schedule: schedule.record.id))
         guard try await !isNonPrimary(job) else { return nil }
+        try await schedule.requireCurrent(job)
         let scope = job.scope, name = schedule.backupName(for: time)
         let check = try await verifyIfDue(job, scope, of: schedule, at: time, backups)
         // Images that were created after the scheduled time are not part of the run.
@@ -137,6 +138,7 @@ struct BackupPass: Sendable {
             guard result.failure == nil, !result.alreadyExisted else { continue }
             log("backed up \(result.image) to \(target) as \(name): sent \(TextFormat.bytes(result.bytesSent))")
         }
+        try await schedule.requireCurrent(job)
         // Keep the pool's last complete run until a newer run is complete.
         let complete = all.filter { $0.key != job.key }.map(\.progress.done).min()
         guard let failure = results.compactMap(\.failure).first else {

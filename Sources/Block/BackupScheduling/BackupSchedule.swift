@@ -66,18 +66,41 @@ package struct BackupSchedule: Sendable {
     private func subject(of record: BackupScheduleRecord) async throws -> Member? {
         guard let subject = record.subject else { return nil }
         let images = try await pool.images(in: pool.poolID, record.namespace)
-        let groups = ImageGroups(images, pool: images.poolID)
-        if let name = subject.isGroup ? try await groups.name(ofID: subject.id) : try await images.name(of: subject.id)
-        {
-            return Member(images: images, name: name, id: subject.id, isGroup: subject.isGroup)
-        }
         do throws(RBDError) {
-            let id = subject.isGroup ? try await groups.id(of: subject.name) : try await images.info(subject.name).id
-            return Member(images: images, name: subject.name, id: id, isGroup: subject.isGroup)
+            guard subject.isGroup else { return try await successor(of: subject.id, named: subject.name, in: images) }
+            let groups = ImageGroups(images, pool: images.poolID), name = try await groups.name(ofID: subject.id)
+            let id = name == nil ? try await groups.id(of: subject.name) : subject.id
+            return Member(images: images, name: name ?? subject.name, id: id, isGroup: true)
         } catch {
             guard error.errno == Errno.noEntry else { throw error }
             return nil
         }
+    }
+
+    /// The image with this id, or the one that has replaced it in a migration within the pool. Otherwise the one that has its
+    /// name, such as after a restore.
+    private func successor(of id: String, named name: Name, in images: Images) async throws(RBDError) -> Member? {
+        if let name = try await images.name(of: id) { return Member(images: images, name: name, id: id) }
+        var (there, present) = (images, id)
+        while let place = try await there.newLocation(afterMigrationOf: present), place.pool == images.poolID,
+            place.id != present
+        {
+            if let (found, info) = try await there.image(at: place) {
+                return Member(images: found, name: info.name, id: info.id)
+            }
+            do { there = try await there.images(in: place.pool, place.namespace) } catch {
+                throw RBDError(error, place.id)
+            }
+            present = place.id
+        }
+        return Member(images: images, name: name, id: try await images.info(name).id)
+    }
+
+    /// Throws if the name of a job's image has passed to another one since the jobs were listed.
+    package func requireCurrent(_ job: BackupJob) async throws {
+        guard !job.isGroup, let id = job.key.split(separator: "/").last else { return }
+        _ = try await pool.images(in: pool.poolID, job.spec.place.namespace).pinned(job.spec.image, toID: String(id))
+            .info(job.spec.image)
     }
 
     /// The namespaces that have schedules of their own.
@@ -90,7 +113,8 @@ package struct BackupSchedule: Sendable {
             if let member = try await subject(of: record) { return [member] }
             throw RBDError(
                 errno: Errno.noEntry,
-                "it no longer exists: end its schedule with `nacre backup schedule rm --image IMAGE`, or with --group")
+                "it no longer exists: end its schedule with `nacre backup schedule rm --image IMAGE`, or with --group"
+            )
         }
         var namespaces = [record.namespace]
         if record.namespace.isEmpty {

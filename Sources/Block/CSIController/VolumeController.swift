@@ -97,7 +97,7 @@ package struct VolumeController: ControllerService {
             var size = info.header.size
             if size.rawValue < request.capacityRange.requiredBytes {
                 size = try request.capacityRange.size(atLeast: size.rawValue)
-                do throws(RBDError) { try await images.resize(info.name, to: size) } catch {
+                do throws(RBDError) { try await images.pinned(to: info).resize(info.name, to: size) } catch {
                     // Someone else has made the image even larger.
                     throw error.errno == Errno.invalid ? .contended(images.displayName(info.name)) : error
                 }
@@ -130,14 +130,14 @@ package struct VolumeController: ControllerService {
                 let canCoexist =
                     use.isShared || request.capability.accessMode == .multiNodeReaderOnly && other.isReadOnly
                 if other.isBeingRemoved {
-                    try await images.removeAttachment(other.number, of: info.name)
+                    try await images.pinned(to: info).removeAttachment(other.number, of: info.name)
                 } else if other.holder != node, !canCoexist {
                     throw Self.attached(id, other)
                 }
             }
             try await index.addPlace(of: images)
             let attachment = try await RPCError.translating(busy: .failedPrecondition) {
-                try await images.addAttachment(
+                try await images.pinned(to: info).addAttachment(
                     for: node, isReadOnly: use.isReadOnly || request.isReadOnly, to: info.name)
             }
             return [PublishContext.attachment: "\(attachment.number)"]
@@ -154,7 +154,7 @@ package struct VolumeController: ControllerService {
                     throw RPCError(
                         .failedPrecondition, "volume \(id) is attached, but in the trash: restore or remove it")
                 }
-                try await found.images.removeAttachment(attachment.number, of: info.name)
+                try await found.images.pinned(to: info).removeAttachment(attachment.number, of: info.name)
             }
         }
     }

@@ -91,7 +91,7 @@ package actor VolumeMaintenance {
         guard let name = try await images.name(of: id), let header = try await images.header(of: id, name),
             header.parent != nil || header.flattened != nil
         else { return }
-        try await images.flatten(name)
+        try await images.pinned(name, toID: id).flatten(name)
     }
 
     // MARK: Sweeping

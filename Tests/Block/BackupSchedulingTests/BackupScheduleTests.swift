@@ -157,6 +157,14 @@ import Wire
         #expect(try await work(try schedule(all[3], among: all)) == ["g auto-2027-01-15-0900-group"])
     }
 
+    @Test func jobRefusesAnotherImageWithItsName() async throws {
+        let schedule = try schedule(record(try await subject("a"))), job = try await schedule.jobs()[0]
+        try await schedule.requireCurrent(job)
+        try await images.rename("a", to: "renamed")
+        try await images.create("a", size: ByteCount(1 << 20))
+        await #expect(throws: RBDError.self) { try await schedule.requireCurrent(job) }
+    }
+
     @Test func scheduleFindsImageByIDThenByName() async throws {
         let schedule = try schedule(record(try await subject("a")))
         try await images.rename("a", to: "renamed")

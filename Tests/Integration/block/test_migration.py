@@ -5,6 +5,7 @@ import re
 
 import pytest
 from harness.commands import Command
+from harness.connections import Connection
 from harness.disks import KIB, MIB, Fio, NBDClient, assert_same, qemu_io, random_bytes, wait_until_open
 from harness.processes import wait_until
 from harness.writers import Writer
@@ -194,3 +195,46 @@ def test_snapshot_is_not_taken_for_the_one_that_had_its_number(cluster, pool, ta
     assert (first.read(), second.read()) == (2, 3)
     first.disconnect()
     second.disconnect()
+
+
+def test_migration_keeps_reserved_space_and_holes(cluster, pool, target_pool, workspace):
+    image, target = f"{pool}/thick", f"{target_pool}/thick"
+    cluster.rbd("create", "--size", "16M", "--thick-provision", "--no-progress", image)
+    cluster.rbd("snap", "create", f"{image}@whole")
+    cluster.rbd("resize", "--size", "32M", image)
+    changes = ("write -P 1 0 1M", "discard 64k 128k", "discard 8M 4M", "write -P 0 20M 1M")
+    qemu_io(workspace)(*(word for change in changes for word in ("-c", change)), cluster.uri(image))
+
+    def state(name):
+        return [(cluster.rbd.json("diff", each), cluster.content(each)) for each in (name, f"{name}@whole")]
+
+    before = state(image)
+    assert [sum(extent["length"] for extent in extents) for extents, _ in before] == [13 * MIB - 128 * KIB, 16 * MIB]
+    migrate(cluster, image, target)
+    assert state(target) == before
+
+
+def test_open_snapshot_is_followed_although_another_has_its_name(cluster, pool, target_pool, workspace):
+    image = f"{pool}/vm"
+    cluster.create_image(image, "1M")
+    cluster.write_image(image, b"a" * 4096)
+    cluster.rbd("snap", "create", f"{image}@daily")
+    reader = Connection(workspace, cluster.gateways["nbd"], f"{image}@daily")
+    cluster.write_image(image, b"b" * 4096)
+    cluster.rbd("snap", "rename", f"{image}@daily", f"{image}@yesterday")
+    cluster.rbd("snap", "create", f"{image}@daily")
+    migrate(cluster, image, f"{target_pool}/vm")
+    assert reader.read() == ord("a")
+    reader.disconnect()
+
+
+def test_backup_schedule_follows_a_migration_to_another_name(images, workspace, add_target):
+    old, new = f"{images.pool}/old", f"{images.pool}/new"
+    images.create("old", "1M")
+    (workspace / "backups").mkdir()
+    target = add_target(workspace / "backups")
+    target.backup("schedule", "add", "52w", "--image", old, "--to", target.name, "--keep", 1)
+    migrate(images.cluster, old, new)
+    images.create("old", "1M")
+    assert new in target.backup("schedule", "status")
+    target.backup("schedule", "rm", "--image", new)

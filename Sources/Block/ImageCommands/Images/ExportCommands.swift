@@ -74,7 +74,7 @@ extension RBDCommand {
                 .order(UInt64(header.order)), .features(features), .stripeUnit(header.layout.stripeUnit),
                 .stripeCount(header.layout.stripeCount),
             ]
-            let metadata = try await Images(pool: pool).metadata(of: spec.image).map { entry in
+            let metadata = try await Images(pool: pool).pinned(to: history.info).metadata(of: spec.image).map { entry in
                 ExportRecord.metadata(key: Name(entry.key), value: Bytes(entry.value))
             }
             let count = ExportRecord.diffs(UInt64(history.snapshots.count) + 1)

@@ -167,7 +167,7 @@ extension Cluster {
         let identity = try await ImageIdentity(info, of: images.poolID, in: self).description
         try machine?.requireDisk(devices.disk(identity))
         try await progress.run("Resizing image") {
-            try await images.resize(spec.image, to: size, allowShrink: allowShrink, progress: $0)
+            try await images.pinned(to: info).resize(spec.image, to: size, allowShrink: allowShrink, progress: $0)
         }
         try devices.propagateResize(identity, to: size.rawValue, in: machine)
         guard machine == nil, size != info.header.size,

@@ -143,11 +143,13 @@ extension SnapshotCommand {
                                 "snapshot '\(info.name)@\(found.name)' has a clone in the trash, \(child.id): remove or "
                                     + "restore it")
                         }
-                        try await cluster.images(in: child.place).flatten(name, progress: report)
+                        try await cluster.images(in: child.place).pinned(name, toID: child.id).flatten(
+                            name, progress: report)
                     }
                     if found.isProtected { try await images.protectSnapshot(found, of: info, false) }
                     // A hidden snapshot is removed automatically with its last clone.
                     let (_, now) = try await cluster.find(image)
+                    guard now.id == info.id else { throw RBDError.replaced(images.displayName(info.name)) }
                     guard let left = now.header.snapshots.first(where: { $0.id == found.id }) else { return }
                     try await images.removeSnapshot(left, of: now)
                 }

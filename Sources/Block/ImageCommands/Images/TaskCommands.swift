@@ -91,6 +91,7 @@ struct ImageTaskCommand: AsyncParsableCommand {
                     let spec = try target.imageSpec
                     try await clientOptions.rbd { cluster in
                         try await Interruption.cancelingOnSignal {
+                            try await cluster.requireClientsToFollow(migrationOf: spec, isForced: false)
                             try await cluster.migrator(spec.place).commit(spec.image, progress: nil)
                         }
                         clientOptions.printTask("migrate commit", "Committing image migration for", of: spec)

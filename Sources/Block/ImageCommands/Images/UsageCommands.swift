@@ -100,9 +100,8 @@ extension RBDCommand {
                 let (info, snapshot, first) = try await images.diffEndpoints(spec, since: from)
                 let ranges = try await images.occupied(
                     info, at: [snapshot?.id ?? .head] + (first.map { [$0.id] } ?? []))
-                let rows = try await AsyncImage.with(info.name, at: snapshot?.name, in: pool) { image in
-                    try image.expect(info)
-                    return try await DiffRow.all(of: image, since: first, in: ranges, wholeObjects)
+                let rows = try await AsyncImage.with(info, at: snapshot, in: pool) { image in
+                    try await DiffRow.all(of: image, since: first, in: ranges, wholeObjects)
                 }
                 clientOptions.output.show(rows, as: XMLNames("extents", "extent")) { rows in
                     TextFormat.table(

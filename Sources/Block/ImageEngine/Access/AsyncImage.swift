@@ -101,6 +101,23 @@ extension AsyncImage {
         }
     }
 
+    /// Like the others, for an image and a snapshot that were found earlier. It fails if their names have passed to others.
+    package static func with<Result>(
+        _ info: ImageInfo, at snapshot: ImageSnapshot?, in pool: RADOSPool, as actor: ImageActor = .user,
+        _ body: (AsyncImage) async throws -> Result
+    ) async throws -> Result {
+        // They may have been renamed since.
+        let images = Images(pool: pool), name = try await images.name(of: info.id) ?? info.name
+        let present =
+            snapshot == nil
+            ? nil : try await images.header(of: info.id, name)?.snapshots.first { $0.id == snapshot?.id }
+        return try await with(name, at: (present ?? snapshot)?.name, in: pool, as: actor) { image in
+            try image.expect(info)
+            guard image.image.openedSnapshot == snapshot?.id else { throw RBDError.replaced(image.label) }
+            return try await body(image)
+        }
+    }
+
     /// Opens an image, lets `body` write to it, and closes it when everything is written.
     public static func writing<Result>(
         to name: Name, in pool: RADOSPool, _ body: (ImageWriter) async throws -> Result

@@ -8,6 +8,8 @@ import Wire
 /// Only this type changes that state. It calls nothing outside: its results determine what the image does next.
 struct HeaderTracker<Change> {
     private(set) var watch = Watch()
+    /// True if the last renewal of the watch has failed for lack of rights.
+    var isWatchRefused = false
     private(set) var headerReads = HeaderReads()
     private(set) var hold = ImageHold()
     /// Whether this client may change the image.

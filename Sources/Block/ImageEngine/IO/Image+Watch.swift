@@ -74,6 +74,7 @@ extension Image {
         guard case .done(let errno) = reply.outcome else {
             preconditionFailure("a request on the header ended with \(reply.outcome)")
         }
+        if request == .renew || request == .keep { tracker.isWatchRefused = errno == Errno.notPermitted }
         switch request {
         case .renew: handleRenewReply(errno, Array(reply.outputs.dropFirst(2)))
         case .keep: handleKeepReply(errno, reply.outputs.last)

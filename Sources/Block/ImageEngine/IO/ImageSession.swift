@@ -241,6 +241,12 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     public var size: UInt64 { image.size }
     /// The snapshot that is read; nil for the image itself.
     public var snapshot: SnapID? { image.snapshot?.id }
+    /// The same, from any thread.
+    package var openedSnapshot: SnapID? { backing.snapshot?.id }
+    /// True while the OSDs refuse the client's key for the image, or for the one that has replaced it.
+    package var lacksAccess: Bool {
+        image.tracker.handover?.errno == Errno.notPermitted || image.tracker.isWatchRefused
+    }
     /// True once the image was found to be removed, or was moved to a pool or namespace that this client cannot use.
     /// Every operation then fails.
     public var isRemoved: Bool { image.isRemoved || image.tracker.handover.map { $0.errno != 0 } ?? false }

@@ -52,6 +52,10 @@ extension Images {
             // The image may have been resized or snapshotted in between. From now on, watch renewals detect such
             // changes.
             var (info, there) = try await info(name, at: snapshot)
+            guard info.id == found.id else {
+                await unwatch(found, cookie: cookie, atSnapshot: snapshot != nil)
+                return try await watch(name, at: snapshot, cookie: cookie, as: handleRecord)
+            }
             info.layers = try await layers(from: there == nil ? info.header.parent : there?.parent, name)
             if case .mirrorWorker(let worker) = actor { info.mirrorWorker = worker }
             // If this fails, the next client that opens the image does it.

@@ -21,6 +21,9 @@ extension Images {
         guard let refusal = ImagePolicy.refusal(of: operation, by: actor, in: info.header.states(for: actor)) else {
             return
         }
+        if refusal.state == .rollingBack, let rollback = UnfinishedRollback(of: info, in: self) {
+            throw rollback.refusal
+        }
         guard operation == .removeMirrorSnapshot else { throw error(for: refusal, of: operation, info.name) }
         throw RBDError(
             errno: refusal.errno,

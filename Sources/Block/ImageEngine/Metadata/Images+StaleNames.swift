@@ -9,8 +9,9 @@ extension Images {
     /// image this name, or has already taken it away.
     package func claim(_ name: Name) async throws(RBDError) -> NameClaim? {
         guard let claim = try await storedClaim(name) else { return nil }
-        guard claim.isRenaming else { return claim }
-        return try await self.name(of: claim.id) == name ? claim : nil
+        if claim.isRenaming, try await self.name(of: claim.id) != name { return nil }
+        if pin?.excludes(ImagePlace(claim.id, in: self), named: name) == true { throw .replaced(displayName(name)) }
+        return claim
     }
 
     /// Removes a marked name that the image does not have any more.

@@ -56,6 +56,11 @@ public struct ImageOptions: Hashable, Sendable {
     public init(order: UInt8 = ImageLimits.defaultOrder) { layout = ImageLayout(order: order) }
     /// This layout, with the data in this pool if one is named.
     public init(layout: ImageLayout, dataPool: Name? = nil) { (self.layout, self.dataPool) = (layout, dataPool) }
+
+    /// As in Ceph, what is made from a shared image is shared, unless features were requested.
+    package mutating func inheritSharing(from source: ImageHeader) {
+        if features == nil, !source.hasExclusiveLock { isShared = true }
+    }
 }
 
 /// Reports the progress of an operation from time to time: `done` of `total`, in a unit that depends on the operation.
@@ -71,6 +76,7 @@ public typealias Progress = @Sendable (_ done: UInt64, _ total: UInt64) -> Void
 public struct Images: Sendable {
     package private(set) var pool: any ObjectPool
     private var explicitActor = ImageActor.user
+    private(set) var pin: NamePin?
     package let randomID: @Sendable () -> UInt64
     package let now: @Sendable () -> Timestamp
     package let pause: @Sendable (Duration) async -> Void
@@ -116,6 +122,16 @@ public struct Images: Sendable {
     package func acting(as actor: ImageActor) -> Images {
         var images = self
         images.explicitActor = actor
+        return images
+    }
+
+    /// The same images, in which the name of this image stands for no other. Work that has found an image uses these for
+    /// its further steps. They fail with EBUSY if another image has got the name meanwhile.
+    package func pinned(to info: ImageInfo) -> Images { pinned(info.name, toID: info.id) }
+
+    package func pinned(_ name: Name, toID id: String) -> Images {
+        var images = self
+        images.pin = NamePin(name: name, place: ImagePlace(id, in: self))
         return images
     }
 

@@ -12,6 +12,22 @@ public struct ImagePlace: Hashable, Sendable {
         (self.pool, self.namespace, self.id) = (pool, namespace, id)
     }
 
+    init(_ id: String, in images: Images) { self.init(pool: images.poolID, namespace: images.namespace, id: id) }
+
+    /// The present name of this target of a migration, and its copy of a snapshot of the source. A migration gives snapshots
+    /// new ids, and users give them new names, but their times of creation stay.
+    package func counterpart(of snapshot: ImageSnapshot?, in images: Images) async throws(RBDError) -> (
+        Name, ImageSnapshot?
+    ) {
+        guard let name = try await images.name(of: id) else { throw .notFound(id) }
+        guard let snapshot else { return (name, nil) }
+        let copies = try await images.header(of: id, name)?.snapshots.filter { $0.created == snapshot.created } ?? []
+        guard let copy = copies.count == 1 ? copies.first : copies.first(where: { $0.name == snapshot.name }) else {
+            throw .notFound("\(images.displayName(name))@\(snapshot.name)")
+        }
+        return (name, copy)
+    }
+
     package init(from reader: inout ByteReader) throws(WireError) {
         pool = PoolID(try reader.readI64())
         namespace = try reader.readName(atMost: ClientLimits.namespaceBytes)

@@ -26,6 +26,7 @@ extension ImageSession {
             client: cookie, mayHaveWritten: user.pathHost == nil, peers: users.listedInHeader,
             attachment: user.attachment)
         Task { [weak self] in
+            var hasRenewedRights = false
             while self != nil {
                 do throws(RBDError) {
                     let pool: RADOSPool
@@ -34,17 +35,23 @@ extension ImageSession {
                     } catch {
                         throw RBDError(error, place.id)
                     }
-                    guard let name = try await Images(pool: pool).name(of: place.id) else {
-                        throw .notFound(place.id)
-                    }
+                    let (name, snapshot) = try await place.counterpart(of: opened.snapshot, in: Images(pool: pool))
                     let next = try await Self.resolveAndWatch(
-                        name, at: opened.snapshot?.name, in: pool, cookie: cookie, as: handleRecord, by: .migration)
-                    guard next.info.id == place.id else {
+                        name, at: snapshot?.name, in: pool, cookie: cookie, as: handleRecord, by: .migration)
+                    guard next.info.id == place.id, next.snapshot?.id == snapshot?.id else {
                         await Images(pool: next.pool).unwatch(
                             next.info, cookie: cookie, atSnapshot: next.snapshot != nil)
                         continue
                     }
+                    // The header does not show whether the OSDs admit this client to a separate data pool.
+                    if next.data != nil, next.info.header.dataPool != opened.info.header.dataPool, !hasRenewedRights {
+                        await opened.connection.renewRights()
+                    }
                     return loop.execute { [weak self] in self?.switchOver(to: next) }
+                } catch  where error.errno == Errno.notPermitted && !hasRenewedRights {
+                    // The key may have got access to the new place only just now.
+                    hasRenewedRights = true
+                    await opened.connection.renewRights()
                 } catch {
                     guard ![Errno.noEntry, Errno.blocklisted, Errno.notPermitted].contains(error.errno) else {
                         return loop.execute { [weak self] in self?.handleFailedHandover(error) }

@@ -8,7 +8,7 @@ extension ImageSession {
     /// Must be called on the loop.
     package var handedSession: HandedSession? { HandedSession(of: image) }
 
-    /// The changes that wait or are in flight, oldest first. Those without data write zeros. Must be called on the loop.
+    /// The changes that wait or are in flight. Those without data write zeros. Must be called on the loop.
     package var unfinishedChanges: [(reply: Reply, data: Bytes?, length: UInt64, keepsSpace: Bool)] {
         var all = image.tracker.held + image.permit.changes
         for request in image.requests {
@@ -18,7 +18,7 @@ extension ImageSession {
                     kind: request.kind, offset: request.offset, length: request.length, reply: reply, beyondEnd: 0,
                     since: request.start))
         }
-        return all.sorted { $0.since < $1.since }.compactMap { change in
+        return all.compactMap { change in
             switch change.kind {
             case .write(let data): return (change.reply, data, change.length, false)
             case .discard: return (change.reply, nil, change.length, false)

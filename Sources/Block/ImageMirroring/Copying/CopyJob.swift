@@ -61,7 +61,7 @@ struct CopyJob {
         let limit = try await rateLimit()
         await progress(start, size.rawValue, before)
         if copy.info.header.size != size || copy.info.header.isShrinking {
-            try await images.resize(copy.info.name, to: size, allowShrink: true)
+            try await images.pinned(to: copy.info).resize(copy.info.name, to: size, allowShrink: true)
         }
         bytes += try await mirror.local.withImage(copy.info.name, at: nil, as: actor) { image, info throws(RBDError) in
             guard info.id == copy.info.id else { throw .contended(copy.label) }
@@ -137,7 +137,7 @@ extension MirroredImage {
     func vacateName(_ name: Name, as actor: ImageActor) async throws(RBDError) {
         guard let other = info.header.snapshots.first(where: { $0.name == name }) else { return }
         guard !other.isBeingRemoved else { return try await remove([other]) }
-        try await images.acting(as: actor).renameSnapshot(
+        try await images.acting(as: actor).pinned(to: info).renameSnapshot(
             name, of: info.name, to: Name("\(name.text.prefix(48))-only-here-\(other.id)"))
     }
 }

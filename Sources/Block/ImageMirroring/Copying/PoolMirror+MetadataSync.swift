@@ -77,12 +77,12 @@ extension PoolMirror {
             try await copy.reloaded().vacateName(original.name, as: images.actor)
             // Look the snapshot up again, because `vacateName` may have renamed it.
             guard let now = try await copy.reloaded().counterpart(of: original) else { continue }
-            try await images.renameSnapshot(now.name, of: copy.info.name, to: original.name)
+            try await images.pinned(to: copy.info).renameSnapshot(now.name, of: copy.info.name, to: original.name)
         }
     }
 
     private func syncGroup(_ source: MirroredImage, _ copy: MirroredImage) async throws(RBDError) {
-        let groups = ImageGroups(images, pool: images.poolID)
+        let groups = ImageGroups(images.pinned(to: copy.info), pool: images.poolID)
         let wanted = try await ImageGroups(source.images, pool: source.images.poolID).group(of: source.info)?.name
         let present = try await groups.group(of: copy.info)?.name
         guard wanted != present else { return }
@@ -95,16 +95,17 @@ extension PoolMirror {
     private func syncFeatures(_ source: MirroredImage, _ copy: MirroredImage) async throws(RBDError) {
         guard !Self.isBehind(copy, source) else { return }
         let (original, own) = (source.info.header, copy.info.header)
-        if own.parent != nil, original.parent == nil { try await images.flatten(copy.info.name) }
+        if own.parent != nil, original.parent == nil { try await images.pinned(to: copy.info).flatten(copy.info.name) }
         if original.hasExclusiveLock != own.hasExclusiveLock {
-            try await images.setFeatures([.exclusiveLock], original.hasExclusiveLock, of: copy.info.name)
+            try await images.pinned(to: copy.info).setFeatures(
+                [.exclusiveLock], original.hasExclusiveLock, of: copy.info.name)
         }
     }
 
     private func syncName(_ source: MirroredImage, _ copy: MirroredImage) async throws(RBDError) {
         guard source.info.name != copy.info.name else { return }
         try await vacateName(of: source)
-        do { try await images.rename(copy.info.name, to: source.info.name) } catch {
+        do { try await images.pinned(to: copy.info).rename(copy.info.name, to: source.info.name) } catch {
             guard error.errno == Errno.exists else { throw error }
             throw RBDError(
                 errno: Errno.exists,
@@ -119,7 +120,7 @@ extension PoolMirror {
             let original = try await ListedImage(other.mirror.globalID, in: source.images).image,
             original.info.name != other.info.name
         else { return }
-        try await images.acting(as: .mirrorWorker(other.mirror.worker)).rename(
+        try await images.acting(as: .mirrorWorker(other.mirror.worker)).pinned(to: other.info).rename(
             other.info.name, to: Name("renaming-\(other.info.id)"))
         try await other.requestReconciliation()
     }
@@ -149,6 +150,7 @@ extension PoolMirror {
 
     /// Moves a mirrored image to the trash. A copy whose initial sync never finished is removed instead.
     func moveToTrash(_ image: MirroredImage, as actor: ImageActor, expires: Bool = false) async throws(RBDError) {
+        let images = images.pinned(to: image.info)
         let (name, groups) = (image.info.name, ImageGroups(images, pool: images.poolID))
         if let group = try await groups.group(of: image.info)?.name { try await groups.remove(name, from: group) }
         let until = Timestamp(seconds: images.now().seconds + MirrorLimits.trashSeconds, nanoseconds: 0)

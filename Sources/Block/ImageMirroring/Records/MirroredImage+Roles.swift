@@ -36,7 +36,7 @@ extension MirroredImage {
         precondition(mirror.isCopy, "a reset would destroy the writes of \(label), which is \(mirror.role)")
         guard mirror.content != .equal(snapshot?.created) || info.header.rollingBack != nil else { return self }
         let image = try await updateRecord { $0.content = .unknown }
-        let images = images.acting(as: actor)
+        let images = images.acting(as: actor).pinned(to: info)
         // An interrupted rollback must be finished first, even if the copy is then emptied.
         if let target = snapshot ?? info.header.snapshots.first(where: { $0.id == info.header.rollingBack }) {
             try await images.rollBack(info.name, to: target.name)

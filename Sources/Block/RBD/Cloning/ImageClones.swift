@@ -50,10 +50,7 @@ struct ImageClones: Sendable {
         }
         try await WriterFence(images).endLateWrites(to: info)
         var options = options ?? ImageOptions(order: info.header.order)
-        // As in Ceph, a clone inherits `exclusive-lock` from its parent unless the options say otherwise.
-        if options.features == nil, options.clonesWholeObjects != false, !info.header.hasExclusiveLock {
-            options.isShared = true
-        }
+        if options.clonesWholeObjects != false { options.inheritSharing(from: info.header) }
         // Ceph's clients could open a clone of whole objects, and would then fail to read its parent.
         if !info.header.hasWholeObjects { options.prefersWholeObjects = false }
         var made: String?

@@ -171,7 +171,7 @@ extension ImageGroups {
                 throw RBDError(
                     errno: Errno.noEntry, "the image with the id \(id) does not exist: take it out of the group")
             }
-            infos.append(try await images.info(name))
+            infos.append(try await images.pinned(name, toID: id).info(name))
         }
         return infos
     }
@@ -274,7 +274,7 @@ extension ImageGroups {
             try await images.requireNoWatchers(info.id, info.name)
         }
         for (index, info) in infos.enumerated() {
-            try await images.rollBack(info.name, to: own)
+            try await images.pinned(to: info).rollBack(info.name, to: own)
             progress?(UInt64(index + 1), UInt64(infos.count) + 1)
         }
         progress?(1, 1)

@@ -1,5 +1,6 @@
 import Protocol
 import RADOS
+import Synchronization
 import Wire
 
 /// The loop in which gateways run schedules.
@@ -29,6 +30,23 @@ extension Cluster {
             if let firstError { throw firstError }
         }
         _ = await (purges, snapshots)
+    }
+
+    /// Looks for interrupted rollbacks once a minute, until the task is cancelled. `update` gets a line for each.
+    package func watchRollbacks(update: @escaping @Sendable ([String]) -> Void) async {
+        let found = Mutex<[Name: [String]]>([:])
+        await forEachPoolEveryMinute("the search for interrupted rollbacks") { pool in
+            var lines: [String] = []
+            for images in try await poolAndNamespaces(in: pool) {
+                lines += try await RollbackIndex(images).interrupted()
+            }
+            let pools = try await pools().map(\.name)
+            found.withLock { found in
+                found[pool] = lines
+                found = found.filter { pools.contains($0.key) }
+                update(pools.flatMap { found[$0] ?? [] })
+            }
+        }
     }
 
     /// The earlier name of `keepSchedules`.

@@ -22,6 +22,7 @@ struct ScheduledSnapshots: Sendable {
         }
         // Leave the snapshots of an image alone while it is being migrated.
         guard info.header.move == nil else { return }
+        let images = images.pinned(to: info)
         let own = ImageSnapshot.name(for: run.mark.scheduledTime)
         var failure: RBDError?
         let same = info.header.snapshots.first { $0.name == own }

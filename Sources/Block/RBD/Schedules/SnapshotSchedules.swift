@@ -316,7 +316,7 @@ public struct SnapshotSchedules: Sendable {
             case .image(let id):
                 // An image in the trash keeps its schedule, because it may be restored.
                 if let name = try await images.name(of: id) {
-                    try await ScheduledSnapshots(images).snapshotOnSchedule(name, run)
+                    try await ScheduledSnapshots(images.pinned(name, toID: id)).snapshotOnSchedule(name, run)
                 }
             case .allImages:
                 var failures: [RBDError] = []

@@ -96,6 +96,7 @@ struct ImageSnapshots: Sendable {
         // While this command has the lease, no other one changes the snapshots or the size.
         let info = try await images.info(seen.name)
         guard info.id == seen.id else { throw .contended(images.displayName(seen.name)) }
+        if let rollback = UnfinishedRollback(of: info, in: images) { throw rollback.refusal }
         try requireCanAdd(snapshotName, info)
         let data = try await images.usingDataPool(info.header, info.name).pool
         let id: SnapID
@@ -171,6 +172,7 @@ struct ImageSnapshots: Sendable {
         let key = ImageNaming.snapshotKey(snapshot.id)
         var marked = snapshot
         if !snapshot.isBeingRemoved {
+            if let rollback = UnfinishedRollback(of: info, in: images) { throw rollback.refusal }
             let clones = try await ImageClones(images).clones(of: info.id, info.name, at: snapshot.id)
             guard clones.children.isEmpty else {
                 if evenIfCloned { try await hide(snapshot, info) }

@@ -39,7 +39,7 @@ struct ConsistentView: Sendable {
         let name = ImageSnapshot.nameOfCopy(watch.cookie)
         do throws(RBDError) {
             try await ImageSnapshots(images).removeStaleCopySnapshots(of: info)
-            try await ImageSnapshots(images).makeSnapshot(name, of: info.name)
+            try await ImageSnapshots(images.pinned(to: info)).makeSnapshot(name, of: info.name)
         } catch {
             guard mayCopyWithoutSnapshot(error.errno) else { throw error }
             try await warnOfWriters(report, info, error.description)

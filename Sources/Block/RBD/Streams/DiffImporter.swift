@@ -8,6 +8,8 @@ public final class DiffImporter {
     private let pool: RADOSPool
     private var images: Images
     private let name: Name
+    /// The image that had the name at the first record.
+    private var target: ImageInfo?
     /// True if the image was created for this import, so that everything not written is zero.
     private let isNew: Bool
     private let grain: Int
@@ -43,9 +45,13 @@ public final class DiffImporter {
         images = images.acting(as: actor)
     }
 
+    /// Changes no other image than this, also if one takes its name.
+    package func pin(_ info: ImageInfo) { (target, images) = (info, images.pinned(to: info)) }
+
     /// Applies the next record. Throws EINVAL if the image lacks the diff's start snapshot, and EEXIST if it already
     /// has the end snapshot. In both cases, nothing has changed.
     public func take(_ record: DiffRecord) async throws(RBDError) {
+        if target == nil { pin(try await images.info(name)) }
         switch record {
         case .from(let snapshot):
             try await requireStartSnapshot(snapshot)
@@ -71,8 +77,13 @@ public final class DiffImporter {
         case .data(let offset, _): position = offset
         case .bytes(let bytes):
             hasChanged = true
-            try await openWriterIfNeeded().write(
-                offset: position, bytes, withoutZerosOf: grain, isNew: isNew && isFirst)
+            let writer = try await openWriterIfNeeded()
+            // A migration's source sends only the zeros that take space there.
+            if images.actor == .migration {
+                try await writer.write(offset: position, bytes)
+            } else {
+                try await writer.write(offset: position, bytes, withoutZerosOf: grain, isNew: isNew && isFirst)
+            }
             position += UInt64(bytes.count)
         case .zeros(let offset, let length):
             position = offset + length
@@ -122,8 +133,11 @@ public final class DiffImporter {
     private func openWriterIfNeeded() async throws(RBDError) -> ImageWriter {
         if let writer { return writer }
         let image = try await AsyncImage.open(name, in: pool, toWrite: true, as: images.actor)
+        self.image = image
+        // During a migration, the name leads to the source.
+        if let target, target.header.move == nil || images.actor == .migration { try image.expect(target) }
         let writer = ImageWriter(image)
-        (self.image, self.writer) = (image, writer)
+        self.writer = writer
         return writer
     }
 

@@ -65,12 +65,10 @@ public struct ImageHistory: Sendable {
         let pointsInTime = [snapshot?.id ?? .head] + (from.map { [$0.id] } ?? [])
         let images = Images(pool: pool)
         let ranges = try await images.occupied(info, at: pointsInTime)
-        // The image may have been renamed since.
-        let name = try await images.name(of: info.id) ?? info.name
-        try await AsyncImage.with(name, at: snapshot?.name, in: pool, as: actor) { image in
-            try image.expect(info)
+        try await AsyncImage.with(info, at: snapshot, in: pool, as: actor) { image in
             let exporter = DiffExporter(
                 of: image, since: from, to: named ? snapshot : nil, in: ranges, wholeObjects: wholeObjects)
+            exporter.keepsStoredZeros = actor == .migration
             do {
                 while let record = try await exporter.next() {
                     try Task.checkCancellation()

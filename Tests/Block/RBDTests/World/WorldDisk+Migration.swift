@@ -52,11 +52,9 @@ extension WorldDisk {
         let images = host.images(as: cookie)
         while !host.isDead {
             do throws(RBDError) {
-                guard let name = try await images.name(of: place.id) else {
-                    throw RBDError(errno: Errno.noEntry, "\(place.id) is gone")
-                }
+                let (name, copy) = try await place.counterpart(of: image.snapshot, in: images)
                 let (found, snapshot) = try await images.watch(
-                    name, at: image.snapshot?.name, cookie: cookie, as: handleRecord.encoded)
+                    name, at: copy?.name, cookie: cookie, as: handleRecord.encoded)
                 guard found.id == place.id, closing == nil else {
                     await Self.unwatch(found, cookie, in: host)
                     if closing != nil { return }
