@@ -40,7 +40,7 @@ public enum Limits {
     /// replies that clients do not read. Connections that hold less than `ownBytes` are exempt.
     public static let serverBytesInFlight = 256 * 1024 * 1024
     /// The bytes that a connection's requests may always hold, whatever other connections do. This is enough for the
-    /// kernel's 128 small requests.
+    /// kernel's 128 small requests. It is also the length of the pieces of a split request.
     public static let ownBytes = 1024 * 1024
     /// Requests are no longer accepted while this many bytes of replies wait to be given to the socket.
     public static let replyBytes = 4 * 1024 * 1024

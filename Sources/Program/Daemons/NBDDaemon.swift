@@ -155,7 +155,7 @@ package struct NBDConfiguration: Sendable {
         stop: @escaping @Sendable () async -> Void
     ) async throws(CommandError) -> RunningDaemon {
         var virtioServers: [VirtioBlockServer] = []
-        let budget = ByteBudget()
+        let budget = server.resources.budget
         do throws(ListenFailure) {
             for (path, export) in machines {
                 virtioServers.append(

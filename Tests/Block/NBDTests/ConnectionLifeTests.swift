@@ -52,7 +52,7 @@ import Testing
             for _ in 0..<3 { session.send(ClientBytes.read(0, large)) }
         }
         #expect(sessions.map(\.export.pending.count) == [Int](repeating: each, count: count) + [1])
-        #expect(budget.held == Limits.serverBytesInFlight + Limits.payloadBytes)
+        #expect(budget.held == Limits.serverBytesInFlight + Limits.ownBytes)
         let last = sessions[count]
         last.export.fail(0, .inputOutput)
         _ = last.drain()

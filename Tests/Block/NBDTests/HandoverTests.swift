@@ -7,10 +7,10 @@ import Wire
 @Suite struct HandoverTests {
     private static let data = [UInt8](1...40)
 
-    private func socket(_ descriptor: CInt, unread: ByteBuffer) -> HandedState.Socket {
+    private func socket(_ descriptor: CInt, unread: ByteChain) -> HandedState.Socket {
         HandedState.Socket(
             descriptor: descriptor, origin: ConnectionOrigin(listener: "here", peer: "there", export: "disk"),
-            unread: Bytes(Array(unread.readableBytesView)), unsent: Bytes([9]))
+            unread: unread, unsent: Bytes([9]))
     }
 
     private func state(of session: Session, repeating: [UnansweredChange]? = nil) throws -> HandedState {
@@ -26,11 +26,13 @@ import Wire
         _ old: Session, waiting: [UInt8] = [], unsent: [UInt8] = [], seesEnd: Bool = false,
         repeating: [UnansweredChange]? = nil
     ) throws -> (session: Session, first: [UInt8]?) {
-        let handed = try HandedState(decoding: state(of: old, repeating: repeating).encoded, descriptors: [7, 8])
-            .exports[0].connections[0]
+        let handed = try HandedState(
+            decoding: state(of: old, repeating: repeating).encoded.joined, descriptors: [7, 8]
+        )
+        .exports[0].connections[0]
         let next = Session(old.export, terms: handed.progress.negotiated, seesEnd: seesEnd)
         let first = next.machine.proceed(
-            from: handed.progress, unread: ByteBuffer(bytes: handed.socket.unread.array + waiting),
+            from: handed.progress, unread: ByteChain(Bytes(handed.socket.unread.joined.array + waiting)),
             unsent: Bytes(unsent), for: next.export)
         return (next, first?.array)
     }
@@ -144,11 +146,13 @@ import Wire
             feed(Array(stream[..<cut]), to: &old)
             let paused = try #require(old.machine.paused)
             var state = HandedState(deadline: 0)
-            state.handshakes = [.init(socket(7, unread: paused.unread), paused.progress)]
-            let handed = try HandedState(decoding: state.encoded, descriptors: [7]).handshakes[0]
+            state.handshakes = [.init(socket(7, unread: ByteChain(paused.unread)), paused.progress)]
+            let handed = try HandedState(decoding: state.encoded.joined, descriptors: [7]).handshakes[0]
             next.output = old.output
             next.machine.proceed(from: handed.progress)
-            feed(handed.socket.unread.array + Array(old.input.readableBytesView) + Array(stream[cut...]), to: &next)
+            feed(
+                handed.socket.unread.joined.array + Array(old.input.readableBytesView) + Array(stream[cut...]),
+                to: &next)
             let action = next.machine.opened(export, &next.output)
             #expect(action == .beginTransmission(NegotiatedOptions(format: .structured, contexts: ["base:allocation"])))
             outputs.insert(next.drain())
@@ -166,14 +170,14 @@ import Wire
     @Test func stateIsPinned() throws {
         var state = try state(of: Session(terms: NegotiatedOptions(format: .extended, contexts: ["base:allocation"])))
         let paused = try #require(Handshake().machine.paused)
-        state.handshakes = [.init(socket(9, unread: ByteBuffer(bytes: [1, 2])), paused.progress)]
-        #expect(try HandedState(decoding: state.encoded, descriptors: state.descriptors) == state)
-        #expect(Checksum.crc32c(state.encoded) == 0xd876_7794)
+        state.handshakes = [.init(socket(9, unread: ByteChain(Bytes([1, 2]))), paused.progress)]
+        #expect(try HandedState(decoding: state.encoded.joined, descriptors: state.descriptors) == state)
+        #expect(Checksum.crc32c(state.encoded.joined) == 0xd876_7794)
     }
 
     @Test func newerAndIncompleteStatesAreRefused() throws {
         let state = try state(of: Session(terms: NegotiatedOptions(format: .extended, contexts: ["base:allocation"])))
-        let bytes = state.encoded
+        let bytes = state.encoded.joined
         #expect(try HandedState(decoding: bytes, descriptors: state.descriptors) == state)
         let newer = Bytes([HandedState.version + 1, HandedState.version + 1] + bytes.array.dropFirst(2))
         for damaged in [newer] + (0..<bytes.count).map({ bytes[0..<$0] }) {

@@ -127,7 +127,7 @@ import Wire
         let (one, two) = (connect(1), connect(2))
         change(0, on: two)
         one.send(ClientBytes.write(0, [1, 2]))
-        #expect(try #require(one.machine.pause()).unread == ByteBuffer(bytes: ClientBytes.write(0, [1, 2])))
+        #expect(try #require(one.machine.pause()).unread == ByteChain(Bytes(ClientBytes.write(0, [1, 2]))))
         let (progress, unread) = try #require(two.machine.pause()), next = Session(export)
         #expect(next.machine.proceed(from: progress, unread: unread, unsent: .empty, for: export) == .empty)
         next.send(Self.trim(64))

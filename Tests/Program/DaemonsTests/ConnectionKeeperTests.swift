@@ -17,7 +17,7 @@ import Wire
         defer { close(ends[0]) }
         DispatchQueue.global().async { ConnectionKeeper.keep(for: theirs) }
         let parcel = HandoverLink.Parcel(
-            bytes: Bytes((0..<100_000).map { UInt8($0 % 251) }),
+            bytes: ByteChain(Bytes((0..<100_000).map { UInt8($0 % 251) })),
             descriptors: Array(repeating: ends[1], count: DescriptorPassing.limit + 1))
         #expect(await runBlocking { link.send(parcel) })
         close(ends[1])

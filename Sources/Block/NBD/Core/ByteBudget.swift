@@ -5,7 +5,8 @@ import Synchronization
 ///
 /// A connection that holds less than `Limits.ownBytes` may always begin another request, so no connection starves. A
 /// blocked connection is unblocked by its own replies, so it need not be woken when another connection releases memory.
-/// The total is at most the shared limit, plus `Limits.ownBytes` and one request per connection.
+/// The total is at most the shared limit, plus `Limits.ownBytes` and one request per connection. An NBD request that is
+/// longer than `Limits.ownBytes` must fit into the shared limit, or is split.
 ///
 /// This also protects against clients that do not read their replies. Each such client can hold `Limits.bytesInFlight`,
 /// a quarter of the limit, indefinitely. Several together can exhaust the limit. The other clients then continue within
@@ -20,6 +21,8 @@ public final class ByteBudget: Sendable {
 
     /// Whether a connection that already holds `Limits.ownBytes` may hold more.
     package var hasCapacity: Bool { held < Limits.serverBytesInFlight }
+
+    func hasRoom(for bytes: Int) -> Bool { held + bytes <= Limits.serverBytesInFlight }
 
     /// Charges `bytes` to the budget.
     package func hold(_ bytes: Int) { count.wrappingAdd(bytes, ordering: .relaxed) }

@@ -28,7 +28,7 @@ package struct ReplyQueue: ~Copyable {
     mutating func append(_ failure: IOFailure?, to address: ReplyAddress, isRead: Bool = false) {
         // A chunked reply to a read always has data or an error. Other successes use the shortest form.
         if format == .simple || (format == .structured && failure == nil && !isRead && bytesSentAhead == 0) {
-            beginSimple(error: failure?.rawValue ?? 0, address, dataBytes: 0)
+            beginSimple(error: failure?.rawValue ?? 0, address)
         } else if let failure {
             appendFailure(failure, to: address, isLast: true)
         } else {
@@ -38,11 +38,8 @@ package struct ReplyQueue: ~Copyable {
 
     /// Queues the data that was read.
     mutating func append(_ data: Bytes, to address: ReplyAddress) {
-        if format == .simple {
-            beginSimple(error: 0, address, dataBytes: data.count)
-        } else {
-            beginData(at: address.offset, count: data.count, to: address, isLast: true)
-        }
+        beginRead(of: data.count, to: address)
+        byteCount += data.count
         batch.writer.writeRaw(data)
         if data.count >= Payload.shortestRun { batch.finish() }
     }
@@ -51,15 +48,28 @@ package struct ReplyQueue: ~Copyable {
     /// that; `isWhole` (NBD_CMD_FLAG_DF) forces a single chunk.
     mutating func append(_ parts: [ReadPart], to address: ReplyAddress, isWhole: Bool) -> Int {
         guard format == .simple || (isWhole && parts.count > 1) else { return appendChunks(parts, to: address) }
-        let count = parts.reduce(0) { $0 + $1.count }
+        beginRead(of: parts.reduce(0) { $0 + $1.count }, to: address)
+        return continueRead(with: parts)
+    }
+
+    /// Queues the header of a read's only chunk. No other reply may come before the end of its `count` bytes.
+    @inline(__always)
+    mutating func beginRead(of count: Int, to address: ReplyAddress) {
         if format == .simple {
-            beginSimple(error: 0, address, dataBytes: count)
+            beginSimple(error: 0, address)
         } else {
             beginData(at: address.offset, count: count, to: address, isLast: true)
+            byteCount -= count
         }
+    }
+
+    /// Queues data of the read that has begun, and returns its length.
+    mutating func continueRead(with parts: [ReadPart]) -> Int {
         var isLong = false
         for part in parts { isLong = write(part) || isLong }
         if isLong { batch.finish() }
+        let count = parts.reduce(0) { $0 + $1.count }
+        byteCount += count
         return count
     }
 
@@ -162,12 +172,12 @@ package struct ReplyQueue: ~Copyable {
     // MARK: Headers
 
     /// "Simple reply message": magic, error, cookie; big-endian.
-    private mutating func beginSimple(error: UInt32, _ address: ReplyAddress, dataBytes: Int) {
+    private mutating func beginSimple(error: UInt32, _ address: ReplyAddress) {
         batch.reserve()
         batch.writer.writeU32(Magic.simpleReply.byteSwapped)
         batch.writer.writeU32(error.byteSwapped)
         batch.writer.writeU64(address.cookie.byteSwapped)
-        byteCount += 16 + dataBytes
+        byteCount += 16
     }
 
     /// "Structured reply chunk message" or "Extended reply chunk message": magic, flags, type, cookie, in the extended one the

@@ -5,7 +5,11 @@ extension Transmission: Requester {
     package func complete(_ reply: PendingReply, failure: IOFailure?) {
         let slot = releaseSlot(reply)
         precondition(failure != nil || !slot.isRead, "\(connection): a read was answered without data")
-        if !isDisconnected { replies.append(failure, to: slot.address, isRead: slot.isRead) }
+        if split != nil {
+            endPiece(failure: failure)
+        } else if !isDisconnected {
+            replies.append(failure, to: slot.address, isRead: slot.isRead)
+        }
         signalPendingReply()
     }
 
@@ -14,8 +18,8 @@ extension Transmission: Requester {
         precondition(
             slot.isRead && data.count == slot.heldBytes,
             "\(connection): \(data.count) bytes answer a request for \(slot.heldBytes)")
+        if slot.padding > 0 || split != nil { return finishRead([.data(data)], of: slot) }
         if !isDisconnected {
-            if slot.padding > 0 { return finishRead([.data(data)], of: slot) }
             replies.append(data, to: slot.address)
             countUnsentBytes(data.count)
         }
@@ -38,8 +42,10 @@ extension Transmission: Requester {
     }
 
     private func finishRead(_ parts: [ReadPart], of slot: Slot) {
-        if !isDisconnected {
-            let all = slot.padding > 0 ? parts + [.zeroes(Int(slot.padding))] : parts
+        let all = slot.padding > 0 ? parts + [.zeroes(Int(slot.padding))] : parts
+        if split != nil {
+            endPiece(failure: nil, parts: all)
+        } else if !isDisconnected {
             countUnsentBytes(replies.append(all, to: slot.address, isWhole: slot.isWhole))
         }
         signalPendingReply()

@@ -17,7 +17,7 @@ extension Transmission {
         guard recent.hasSiblings || use.confirmed != recent.newest else { return true }
         let range = header.offset..<header.offset + header.length
         guard !recent.admit(range, of: connection, confirmed: use.confirmed) else { return true }
-        (incoming, probedAfter) = (.delayed(header, data), nil)
+        (incoming, reservedBytes, probedAfter) = (.delayed(header, data), data.count, nil)
         return false
     }
 
@@ -25,7 +25,7 @@ extension Transmission {
     func endDelay() -> Bool {
         guard let barrier = recent.barrier(of: connection), use.isConfirmed(after: barrier) else { return false }
         recent.endDelay(of: connection, begins: true)
-        incoming = .header
+        expectNextRequest()
         return true
     }
 

@@ -11,8 +11,11 @@ extension Transmission {
                 handle(header, &input, for: export)
             case .payload(let header):
                 guard let data = collectPayload(&input, of: header) else { return }
-                incoming = .header
                 write(data, header, for: export)
+            case .long(let header):
+                guard acceptLong(header, for: export) else { return }
+            case .piece:
+                guard beginPiece(for: export) else { return }
             case .delayed(let header, let data):
                 guard endDelay() else { return }
                 if let header = recheck(header, for: export) { begin(header, data, at: export) }
@@ -47,20 +50,28 @@ extension Transmission {
             }
             return
         }
-        if header.payloadBytes > 0 {
+        if header.length > Limits.ownBytes, header.type == Command.read || header.type == Command.write {
+            incoming = .long(header)
+        } else if header.payloadBytes == 0 {
+            submit(header, .empty, to: export)
+        } else if input.readableBytes < header.payloadBytes {
+            awaitPayload(of: header)
+        } else {
             let length = Int(header.payloadBytes)
-            guard input.readableBytes >= length else {
-                incoming = .payload(header)
-                payload = ByteWriter(capacity: length)
-                return
-            }
             let data = input.readWithUnsafeReadableBytes { bytes in
                 (length, Bytes(copying: UnsafeRawBufferPointer(rebasing: bytes[..<length])))
             }
-            return submit(header, data, to: export)
+            submit(header, data, to: export)
         }
-        submit(header, .empty, to: export)
     }
+
+    func awaitPayload(of header: RequestHeader) {
+        (incoming, reservedBytes) = (.payload(header), Int(header.payloadBytes))
+        payload = ByteWriter(capacity: reservedBytes)
+    }
+
+    /// The payload of a request has arrived, or its delay has ended.
+    func expectNextRequest() { (incoming, reservedBytes) = (split == nil ? .header : .piece, 0) }
 
     /// Validates a request. Returns the error, or nil for a valid request. Sets `bytesPastEnd` if the request extends
     /// into the padding of a partial last sector.
@@ -87,11 +98,12 @@ extension Transmission {
 
     /// Submits a write whose payload arrived in parts.
     func write(_ data: Bytes, _ header: RequestHeader, for export: some Export) {
+        expectNextRequest()
         if let header = recheck(header, for: export) { submit(header, data, to: export) }
     }
 
     /// The export's size may have changed since the header was checked. Nil if the request is refused now.
-    private func recheck(_ header: RequestHeader, for export: some Export) -> RequestHeader? {
+    func recheck(_ header: RequestHeader, for export: some Export) -> RequestHeader? {
         var header = header
         header.bytesPastEnd = 0
         guard let refusal = refusal(of: &header, size: export.size) else { return header }
@@ -106,7 +118,7 @@ extension Transmission {
     }
 
     /// Gives a request to the export, or answers it here if the export has nothing to do.
-    private func begin(_ header: RequestHeader, _ data: Bytes, at export: some Export) {
+    func begin(_ header: RequestHeader, _ data: Bytes, at export: some Export) {
         if header.type == Command.flush { return export.flush(reply: allocateSlot(header)) }
         if header.bytesPastEnd > 0 { return submitLastSector(header, data, to: export) }
         if header.length == 0 || header.type == Command.cache { return respond(header, nil) }
@@ -145,6 +157,8 @@ extension Transmission {
             let reply = allocateSlot(inside)
             slots[Int(reply.slot)].padding = UInt16(header.bytesPastEnd)
             export.read(offset: inside.offset, length: Int(inside.length), reply: reply)
+        case Command.read where split != nil:
+            endPiece(failure: nil, parts: [.zeroes(Int(header.length))])
         case Command.read:
             countUnsentBytes(replies.append([.zeroes(Int(header.length))], to: header.address, isWhole: true))
         case Command.write:
@@ -158,6 +172,7 @@ extension Transmission {
 
     /// Answers a request without the export.
     private func respond(_ header: RequestHeader, _ failure: IOFailure?) {
+        guard split == nil else { return endPiece(failure: failure) }
         replies.append(failure, to: header.address, isRead: header.type == Command.read)
     }
 
@@ -207,9 +222,9 @@ extension Transmission {
     func stopAcceptingRequests(_ reason: End) {
         recent.endDelay(of: connection, begins: false)
         recent.leave()
-        (end, incoming) = (reason, .header)
+        (end, incoming, reservedBytes) = (reason, .header, 0)
         payload = nil
-        held = ByteBuffer()
+        (held, backlog) = (ByteBuffer(), ByteChain())
     }
 }
 

@@ -35,6 +35,10 @@ package final class Transmission {
     enum InputState {
         case header
         case payload(RequestHeader)
+        /// What follows the header of a request that is longer than `Limits.ownBytes`, and has no memory yet.
+        case long(RequestHeader)
+        /// The rest of the split request.
+        case piece
         /// The payload of a refused request, which is answered once the payload has been skipped.
         case skipping(Int, RequestHeader, IOFailure)
         /// What follows a change that may not begin yet.
@@ -91,8 +95,18 @@ package final class Transmission {
     var replyBytesAtStall: Int?
     var incoming = InputState.header
     var payload: ByteWriter?
+    /// What the budget holds for a payload that is incomplete or delayed.
+    var reservedBytes = 0 {
+        didSet {
+            budget.hold(reservedBytes)
+            budget.release(oldValue)
+        }
+    }
+    var split: SplitRequest?
     /// Input that is not processed yet: part of a header, or what arrived after the limit was reached.
     var held = ByteBuffer()
+    /// What follows `held` of the input that a predecessor has handed over.
+    var backlog = ByteChain()
     var heldBytes = 0
     /// Bytes of reply data since the socket last had space: they wait here or in the channel.
     private var unsentBytes = 0
@@ -121,7 +135,17 @@ package final class Transmission {
     }
 
     /// Whether the shell should read from the socket.
-    package var wantsBytes: Bool { end == nil && hasCapacity && replyBytesAtStall == nil && !hasDelayedChange }
+    package var wantsBytes: Bool { acceptsInput && backlog.isEmpty }
+
+    private var acceptsInput: Bool { end == nil && hasCapacity && replyBytesAtStall == nil && !hasWaitingRequest }
+
+    /// True if the newest request must proceed before more input is processed.
+    private var hasWaitingRequest: Bool {
+        switch incoming {
+        case .header, .payload, .skipping: false
+        case .long, .piece, .delayed: true
+        }
+    }
 
     /// True if a stalled client has capacity again, or a change is delayed. Nothing is read until `clientReceived` shows
     /// that the client is alive.
@@ -186,7 +210,6 @@ package final class Transmission {
         guard payload?.count == Int(header.payloadBytes), let data = payload.take()?.finish() else { return }
         isProcessing = true
         defer { isProcessing = false }
-        incoming = .header
         write(data, header, for: export)
     }
 
@@ -196,18 +219,22 @@ package final class Transmission {
         isTurnRequested = false
         self.isSocketFull = isSocketFull
         if !isSocketFull { releaseReplyBudget() }
-        guard wantsBytes && held.readableBytes > 0 || hasDelayedChange else { return }
+        guard hasWaitingRequest || (held.readableBytes > 0 || !backlog.isEmpty) && acceptsInput else { return }
         isProcessing = true
         defer { isProcessing = false }
-        var input = held
-        held = ByteBuffer()
-        process(&input, for: export)
-        bufferInput(input)
+        repeat {
+            var input = held
+            held = ByteBuffer()
+            if acceptsInput { backlog.popFirst()?.withUnsafeBytes { _ = input.writeBytes($0) } }
+            process(&input, for: export)
+            bufferInput(input)
+        } while !backlog.isEmpty && acceptsInput
     }
 
     /// Ends the turn. If there is no capacity now, the client is stalled.
     package func endTurn() {
-        guard end == nil, !hasCapacity, replyBytesAtStall == nil else { return }
+        // A piece in flight has no reply of its own.
+        guard end == nil, !hasCapacity, replyBytesAtStall == nil, split == nil || isSocketFull else { return }
         // If the socket is full, its last byte has yet to be received. Otherwise, wait for the next reply. There will
         // be one, because only replies free capacity.
         replyBytesAtStall = isSocketFull ? replies.dequeuedBytes - 1 : replies.dequeuedBytes
@@ -234,7 +261,7 @@ package final class Transmission {
         unsentBytes = 0
     }
 
-    /// The server is stopping: accepts no more requests. An incomplete payload is dropped; its write never began.
+    /// The server is stopping: accepts no more requests. An incomplete request is dropped.
     package func stop() {
         if end == nil { stopAcceptingRequests(.stopped) }
     }
@@ -265,6 +292,9 @@ package final class Transmission {
         unsentBytes += count
         budget.hold(count)
     }
+
+    /// Reads no more requests until the client has received a later reply.
+    func stall() { replyBytesAtStall = replyBytesAtStall ?? replies.dequeuedBytes }
 
     func signalPendingReply() {
         guard !isProcessing, !isTurnRequested else { return }

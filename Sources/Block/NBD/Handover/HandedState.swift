@@ -17,11 +17,11 @@ package struct HandedState: Hashable, Sendable {
         package var descriptor: CInt
         package var origin: ConnectionOrigin
         /// Input that has left the socket, but has had no effect yet.
-        package var unread: Bytes
+        package var unread: ByteChain
         /// Output that the socket has not accepted yet.
         package var unsent: Bytes
 
-        package init(descriptor: CInt, origin: ConnectionOrigin, unread: Bytes, unsent: Bytes) {
+        package init(descriptor: CInt, origin: ConnectionOrigin, unread: ByteChain, unsent: Bytes) {
             (self.descriptor, self.origin, self.unread, self.unsent) = (descriptor, origin, unread, unsent)
         }
     }
@@ -45,7 +45,10 @@ package struct HandedState: Hashable, Sendable {
     }
 
     /// It also covers the states of exports. A program reads its own version and all earlier ones.
-    package static let version: UInt8 = 1
+    package static let version: UInt8 = 2
+    /// The version of a state in which no split request has begun. A successor must read at least this one.
+    package static let usualVersion: UInt8 = 1
+    private static let headerBytes = 6
 
     /// When connections that nobody serves are closed, in nanoseconds of the host's monotonic clock.
     package var deadline: UInt64
@@ -58,24 +61,41 @@ package struct HandedState: Hashable, Sendable {
     package var sockets: [Socket] { handshakes.map(\.socket) + exports.flatMap(\.connections).map(\.socket) }
     package var descriptors: [CInt] { listeners.map(\.descriptor) + sockets.map(\.descriptor) }
 
-    package var encoded: Bytes {
-        .encoding { writer in
-            writer.versioned(Self.version, compatible: Self.version) { w in
-                w.writeU64(deadline)
-                w.writeArray(listeners) { $0.writeString($1.address) }
-                w.writeArray(handshakes) {
-                    $1.socket.encode(into: &$0)
-                    $1.progress.encode(into: &$0)
-                }
-                w.writeArray(exports) { w, export in
-                    w.writeBytes(export.state)
-                    w.writeArray(export.connections) {
-                        $1.socket.encode(into: &$0)
-                        $1.progress.encode(into: &$0)
-                    }
-                }
+    package var encoded: ByteChain {
+        let doneBytes = exports.flatMap(\.connections).map(\.progress.doneBytes)
+        let version = doneBytes.allSatisfy { $0 == 0 } ? Self.usualVersion : Self.version
+        var body = ByteChain()
+        body.append {
+            $0.writeU64(deadline)
+            $0.writeArray(listeners) { $0.writeString($1.address) }
+            $0.writeU32(UInt32(handshakes.count))
+        }
+        for handshake in handshakes {
+            handshake.socket.encode(into: &body)
+            body.append(encoding: handshake.progress.encode)
+        }
+        body.append { $0.writeU32(UInt32(exports.count)) }
+        for export in exports {
+            body.append {
+                $0.writeBytes(export.state)
+                $0.writeU32(UInt32(export.connections.count))
+            }
+            for connection in export.connections {
+                connection.socket.encode(into: &body)
+                body.append { connection.progress.encode(into: &$0, version: version) }
             }
         }
+        var record = ByteChain(Bytes([version, version]))
+        record.append { [count = body.count] in $0.writeU32(UInt32(count)) }
+        record.append(body)
+        return record
+    }
+
+    /// The length of an encoded state, from its first bytes.
+    package static func encodedCount(beginningWith first: Bytes) -> Int {
+        guard first.count >= headerBytes else { return first.count }
+        var reader = ByteReader(first[2..<headerBytes])
+        return headerBytes + min(Int((try? reader.readU32()) ?? 0), 2 * Limits.handedBytes)
     }
 
     package init(decoding bytes: Bytes, descriptors: [CInt]) throws(WireError) {
@@ -85,7 +105,7 @@ package struct HandedState: Hashable, Sendable {
             return descriptor
         }
         let limit = descriptors.count
-        self = try reader.versioned("state of a gateway", supported: Self.version) { r, _ throws(WireError) in
+        self = try reader.versioned("state of a gateway", supported: Self.version) { r, version throws(WireError) in
             var state = HandedState(deadline: try r.readU64())
             state.listeners = try r.readArray(atMost: limit) { r throws(WireError) in
                 Listener(descriptor: try next(), address: try r.readString(atMost: Limits.stringBytes))
@@ -96,7 +116,7 @@ package struct HandedState: Hashable, Sendable {
             state.exports = try r.readArray(atMost: limit) { r throws(WireError) in
                 let export = try r.readBytes(atMost: Limits.stringBytes).compacted()
                 let connections = try r.readArray(atMost: limit) { r throws(WireError) in
-                    Connection(try Socket(try next(), from: &r), try PausedTransmission(from: &r))
+                    Connection(try Socket(try next(), from: &r), try PausedTransmission(from: &r, version: version))
                 }
                 return OpenExport(state: export, connections: connections)
             }
@@ -142,13 +162,17 @@ package struct PausedTransmission: Hashable, Sendable {
     /// See `ReplyQueue.bytesSentAhead`.
     var bytesSentAhead: Int
     var refusal: Refusal?
+    /// The bytes of the first request that have been executed. The unread input lacks their payload.
+    var doneBytes: UInt64 = 0
 }
 
 extension HandedState.Socket {
-    fileprivate func encode(into writer: inout ByteWriter) {
-        for text in [origin.listener, origin.peer, origin.export] { writer.writeString(text) }
-        writer.writeBytes(unread)
-        writer.writeBytes(unsent)
+    fileprivate func encode(into chain: inout ByteChain) {
+        chain.append { for text in [origin.listener, origin.peer, origin.export] { $0.writeString(text) } }
+        for bytes in [unread, ByteChain(unsent)] {
+            chain.append { $0.writeU32(UInt32(bytes.count)) }
+            chain.append(bytes)
+        }
     }
 
     fileprivate init(_ descriptor: CInt, from reader: inout ByteReader) throws(WireError) {
@@ -157,8 +181,9 @@ extension HandedState.Socket {
             listener: try reader.readString(atMost: Limits.stringBytes),
             peer: try reader.readString(atMost: Limits.stringBytes),
             export: try reader.readString(atMost: Limits.stringBytes))
-        unread = try reader.readBytes(atMost: Limits.handedBytes)
-        unsent = try reader.readBytes(atMost: Limits.handedBytes)
+        // One stuck connection must not keep the whole state in memory.
+        unread = ByteChain(copying: try reader.readBytes(atMost: Limits.handedBytes))
+        unsent = try reader.readBytes(atMost: Limits.handedBytes).compacted()
     }
 }
 
@@ -178,7 +203,7 @@ extension PausedNegotiation {
 }
 
 extension PausedTransmission {
-    fileprivate func encode(into writer: inout ByteWriter) {
+    fileprivate func encode(into writer: inout ByteWriter, version: UInt8) {
         negotiated.encode(into: &writer)
         writer.writeBool(isWriter)
         writer.writeU8(UInt8(bytesSentAhead))
@@ -186,9 +211,10 @@ extension PausedTransmission {
             $0.writeU32($1.failure.rawValue)
             $0.writeU32(UInt32($1.remainingBytes))
         }
+        if version >= 2 { writer.writeU64(doneBytes) }
     }
 
-    fileprivate init(from reader: inout ByteReader) throws(WireError) {
+    fileprivate init(from reader: inout ByteReader, version: UInt8) throws(WireError) {
         negotiated = try NegotiatedOptions(from: &reader)
         (isWriter, bytesSentAhead) = (try reader.readBool(), Int(try reader.readU8()))
         guard bytesSentAhead <= ReplyQueue.predictableBytes else { throw WireError("too much of a reply was sent") }
@@ -196,6 +222,7 @@ extension PausedTransmission {
             guard let failure = IOFailure(rawValue: try r.readU32()) else { throw WireError("unknown error of NBD") }
             return Refusal(failure: failure, remainingBytes: Int(try r.readU32()))
         }
+        if version >= 2 { doneBytes = try reader.readU64() }
     }
 }
 

@@ -16,7 +16,7 @@ struct MigratingConnection<Disk: Export>: @unchecked Sendable {
     let input: ByteBuffer
     let encryption: ClientEncryption?
     /// Set if the connection comes from the server's predecessor.
-    var handed: (progress: PausedTransmission, unsent: Bytes)?
+    var handed: (progress: PausedTransmission, unread: ByteChain, unsent: Bytes)?
 
     /// Closes the connection; returns false.
     func refuse() -> Bool {

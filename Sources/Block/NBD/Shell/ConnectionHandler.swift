@@ -42,7 +42,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     /// False if the server's predecessor has greeted the client.
     private var needsGreeting = true
     /// What the predecessor has left of the transmission, until it continues.
-    private var handed: (progress: PausedTransmission, unsent: Bytes)?
+    private var handed: (progress: PausedTransmission, unread: ByteChain, unsent: Bytes)?
     private var context: ChannelHandlerContext?
     private var socket: DirectSocket?
     /// Once the client uses TLS, all its input and output passes through this.
@@ -82,7 +82,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     ) {
         self.init(connection: connection, from: handshake.socket.origin, server: server, refusal: nil)
         negotiation.proceed(from: handshake.progress)
-        input = handshake.socket.unread.withUnsafeBytes { ByteBuffer(bytes: $0) }
+        input = handshake.socket.unread.joined.withUnsafeBytes { ByteBuffer(bytes: $0) }
         output = handshake.socket.unsent.withUnsafeBytes { ByteBuffer(bytes: $0) }
         needsGreeting = false
     }
@@ -276,7 +276,8 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         server.report(.opened(connection, export: disk.description.name, peer: peer))
         let channel = context.channel
         let client = ExportClient(
-            name: peer, isSilent: { PeerLiveness.isSilent(on: channel) }, disconnect: { channel.close(promise: nil) })
+            name: peer, handoverObstacle: encryption == nil ? nil : "TLS",
+            isSilent: { PeerLiveness.isSilent(on: channel) }, disconnect: { channel.close(promise: nil) })
         self.client = client
         disk.joined(by: client)
         // Created once: the closure and its captures serve every turn of the connection.
@@ -290,8 +291,9 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         phase = .transmitting(transmission, disk)
         let rest = input
         input = ByteBuffer()
-        if let (progress, unsent) = handed.take() {
-            guard proceed(transmission, from: progress, rest, unsent, disk) else { return closeImmediately() }
+        if case (let progress, var unread, let unsent)? = handed.take() {
+            unread.append(rest)
+            guard proceed(transmission, from: progress, unread, unsent, disk) else { return closeImmediately() }
         } else if rest.readableBytes > 0 {
             server.dataPath.receive(transmission, rest, disk)
         }
@@ -395,7 +397,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         case .negotiating:
             guard case (let progress, var unread)? = negotiation.paused else { return nil }
             unread.writeImmutableBuffer(input)
-            return detachSocket(unread).map { .handshake(.init($0, progress)) }
+            return detachSocket(ByteChain(unread)).map { .handshake(.init($0, progress)) }
         case .transmitting(let transmission, let disk):
             guard transmission.end == nil else { return nil }
             guard let (progress, unread) = transmission.pause(repeating: unanswered(disk)) else {
@@ -411,12 +413,12 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     }
 
     /// Closes the channel, and returns a duplicate of its socket.
-    private func detachSocket(_ unread: ByteBuffer) -> HandedState.Socket? {
+    private func detachSocket(_ unread: ByteChain) -> HandedState.Socket? {
         guard let context, let socket else { return nil }
         defer { context.close(promise: nil) }
         var unsent = socket.unsentBytes(on: context)
         unsent.writeImmutableBuffer(output)
-        let count = unread.readableBytes + unsent.readableBytes
+        let count = unread.count + unsent.readableBytes
         guard server.parts.detachedBytes.wrappingAdd(count, ordering: .relaxed).newValue <= Limits.handedBytes,
             let copy = ServerChannels.duplicateSocket(of: context.channel)
         else {
@@ -425,18 +427,18 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
             return nil
         }
         return HandedState.Socket(
-            descriptor: copy, origin: origin, unread: unread.withUnsafeReadableBytes { Bytes(copying: $0) },
+            descriptor: copy, origin: origin, unread: unread,
             unsent: unsent.withUnsafeReadableBytes { Bytes(copying: $0) })
     }
 
     /// Continues a transmission of the server's predecessor. False if the connection must be closed.
     private func proceed(
-        _ transmission: Transmission, from paused: PausedTransmission, _ unread: ByteBuffer, _ unsent: Bytes,
+        _ transmission: Transmission, from paused: PausedTransmission, _ unread: ByteChain, _ unsent: Bytes,
         _ disk: Directory.Disk
     ) -> Bool {
         guard let context, let socket else { return false }
         var unread = unread
-        unread.writeWithUnsafeMutableBytes(minimumWritableBytes: Limits.receiveBytes.least) { socket.receive(into: $0) }
+        unread.append { $0.writeRaw(atMost: Limits.receiveBytes.least, socket.receive) }
         guard
             let first = transmission.proceed(from: paused, unread: unread, unsent: unsent, for: disk)
         else {

@@ -206,8 +206,8 @@ final class ServerState<Directory: ExportDirectory> {
         let (socket, parts, target) = (handed.socket, parts, disk.loop ?? loop)
         let arrival = MigratingConnection(
             connection: nextConnection(), socket: socket.descriptor, origin: socket.origin, disk: disk,
-            negotiated: handed.progress.negotiated, input: socket.unread.withUnsafeBytes { ByteBuffer(bytes: $0) },
-            encryption: nil, handed: (handed.progress, socket.unsent))
+            negotiated: handed.progress.negotiated, input: ByteBuffer(), encryption: nil,
+            handed: (handed.progress, socket.unread, socket.unsent))
         parts.resources.served.wrappingAdd(1, ordering: .relaxed)
         return target.submit { parts.part(on: target)?.state.value.adopt(arrival) ?? arrival.refuse() }
     }

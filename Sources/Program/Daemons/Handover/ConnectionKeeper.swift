@@ -40,7 +40,7 @@ package enum ConnectionKeeper {
     /// Starts a keeper, and waits until it is ready. Nil if the program cannot be one.
     static func start(program: String) -> (link: HandoverLink, process: pid_t)? {
         guard let (link, theirs) = HandoverLink.makePair() else { return nil }
-        let process = spawn([program, commandName, "\(HandedState.version)"], input: theirs.descriptor)
+        let process = spawn([program, commandName, "\(HandedState.usualVersion)"], input: theirs.descriptor)
         theirs.close()
         if let process {
             if link.receive(.ready) { return (link, process) }

@@ -8,10 +8,10 @@ import Wire
 /// `end`.
 package struct HandoverLink: Sendable {
     package struct Parcel: Sendable {
-        package var bytes: Bytes
+        package var bytes: ByteChain
         package var descriptors: [CInt]
 
-        package init(bytes: Bytes, descriptors: [CInt]) { (self.bytes, self.descriptors) = (bytes, descriptors) }
+        package init(bytes: ByteChain, descriptors: [CInt]) { (self.bytes, self.descriptors) = (bytes, descriptors) }
 
         package func closeDescriptors() { for descriptor in descriptors { Glibc.close(descriptor) } }
     }
@@ -55,25 +55,38 @@ package struct HandoverLink: Sendable {
     }
 
     package func send(_ parcel: Parcel) -> Bool {
-        var (bytes, files) = (parcel.bytes, parcel.descriptors[...])
-        while !bytes.isEmpty || !files.isEmpty {
-            let count = min(bytes.count, Self.partBytes)
-            guard send(.part, bytes[0..<count], Array(files.prefix(DescriptorPassing.limit))) else { return false }
-            (bytes, files) = (bytes[count..<bytes.count], files.dropFirst(DescriptorPassing.limit))
+        var files = parcel.descriptors[...]
+        var part = ByteWriter()
+        func sendPart() -> Bool {
+            defer {
+                part = ByteWriter(capacity: Self.partBytes)
+                files = files.dropFirst(DescriptorPassing.limit)
+            }
+            return send(.part, part.written(from: 0), Array(files.prefix(DescriptorPassing.limit)))
         }
+        for var bytes in parcel.bytes.parts {
+            while !bytes.isEmpty {
+                let count = min(bytes.count, Self.partBytes - part.count)
+                part.writeRaw(bytes[0..<count])
+                bytes = bytes[count..<bytes.count]
+                guard part.count < Self.partBytes || sendPart() else { return false }
+            }
+        }
+        while part.count > 0 || !files.isEmpty { guard sendPart() else { return false } }
         return send(.end)
     }
 
     /// Nil unless a whole parcel arrives.
     package func receiveParcel() -> Parcel? {
-        var bytes = ByteWriter()
         var files: [CInt] = []
         var message = receiveMessage(&files)
+        // A buffer that grows needs twice its size.
+        var bytes = ByteWriter(capacity: HandedState.encodedCount(beginningWith: message?.bytes ?? .empty))
         while let part = message, part.kind == .part {
             bytes.writeRaw(part.bytes)
             message = receiveMessage(&files)
         }
-        let parcel = Parcel(bytes: bytes.finish(), descriptors: files)
+        let parcel = Parcel(bytes: ByteChain(bytes.finish()), descriptors: files)
         if message?.kind == .end { return parcel }
         parcel.closeDescriptors()
         return nil

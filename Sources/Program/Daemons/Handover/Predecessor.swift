@@ -46,7 +46,7 @@ package final class Predecessor: ConnectionSource {
             return nil
         }
         do {
-            let state = try HandedState(decoding: parcel.bytes, descriptors: parcel.descriptors)
+            let state = try HandedState(decoding: parcel.bytes.joined, descriptors: parcel.descriptors)
             logger.notice("connections taken from the previous gateway: \(state.sockets.count)")
             return state
         } catch {

@@ -31,6 +31,8 @@ struct Successor {
         self.keeper = keeper
         if throughServiceManager { ServiceManager.store(keeper.link) }
         let state = await handOver(deadline)
+        // The keeper needs as much memory again.
+        nacre_memory_give_back()
         let parcel = HandoverLink.Parcel(bytes: state.encoded, descriptors: state.descriptors)
         if await runBlocking({ keeper.link.send(parcel) }) {
             logger.notice("connections kept for a restart: \(state.sockets.count)")

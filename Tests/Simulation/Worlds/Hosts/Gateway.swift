@@ -16,7 +16,7 @@ final class Gateway {
         let state: HandedState
 
         func takeConnections(_ logger: Logger) async -> HandedState? {
-            try? HandedState(decoding: state.encoded, descriptors: state.descriptors)
+            try? HandedState(decoding: state.encoded.joined, descriptors: state.descriptors)
         }
     }
 
