@@ -95,6 +95,8 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     /// An attachment may name a host id, and wait for space.
     case attachmentOptions = "an attachment with --host-id or --wait-for-space"
     case rollbackIndex = "the index of rollbacks"
+    /// The record of a session on a shared image names the connection of its device.
+    case sharedDeviceSessions = "fencing a device on a shared image"
 
     /// The level that introduces the feature.
     package var level: FormatLevel { FormatLevel(rawValue: levelNumber) }
@@ -120,7 +122,7 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
             .restoredSubvolumes, .subvolumeGroupQuotas, .subvolumeKeys, .slowOSDs, .deadHostDetection,
             .stretchMode, .parentCache, .compression, .dashboard, .webhook:
             11
-        case .attachmentOptions, .rollbackIndex: 12
+        case .attachmentOptions, .rollbackIndex, .sharedDeviceSessions: 12
         }
     }
 }

@@ -9,6 +9,11 @@ package struct DeviceConnection: Hashable, Sendable {
 
     package init(device: UInt64, number: UInt64) { (self.device, self.number) = (device, number) }
 
+    /// True if the same device has used that connection before this one.
+    package func replaces(_ other: DeviceConnection?) -> Bool {
+        other.map { $0.device == device && $0.number < number } ?? false
+    }
+
     package init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
         self = try reader.versioned("connection of a device", supported: 1) { r, _ throws(WireError) in

@@ -14,8 +14,14 @@ package struct OpenHandleRecord: Hashable, Sendable {
     /// True if the client may reopen the image as a new instance, because a command blocklisted it only to stop its
     /// in-flight requests.
     package var mayReopen = false
+    /// Set if the client serves one connection of a device to a shared image.
+    package var sharedDevice: DeviceConnection?
 
-    package init(client: UInt64, mayHaveWritten: Bool, peers: [String], attachment: UInt64? = nil) {
+    package init(
+        client: UInt64, mayHaveWritten: Bool, peers: [String], attachment: UInt64? = nil,
+        sharedDevice: DeviceConnection? = nil
+    ) {
+        self.sharedDevice = sharedDevice
         (self.client, self.mayHaveWritten, self.peers, self.attachment) = (client, mayHaveWritten, peers, attachment)
     }
 
@@ -38,6 +44,8 @@ package struct OpenHandleRecord: Hashable, Sendable {
         guard reader.remaining > 0 else { return }
         let number = try reader.readU64()
         (attachment, mayReopen) = (number == 0 ? nil : number, try reader.readBool())
+        guard reader.remaining > 0 else { return }
+        sharedDevice = DeviceConnection(device: try reader.readU64(), number: try reader.readU64())
     }
 
     /// The client comes first, because the earliest releases read only that. Later ones also read one peer.
@@ -47,9 +55,12 @@ package struct OpenHandleRecord: Hashable, Sendable {
             writer.writeBool(mayHaveWritten)
             writer.writeString(peers.first ?? "")
             writer.writeArray(peers.dropFirst()) { $0.writeString($1) }
-            guard attachment != nil || mayReopen else { return }
+            guard attachment != nil || mayReopen || sharedDevice != nil else { return }
             writer.writeU64(attachment ?? 0)
             writer.writeBool(mayReopen)
+            guard let sharedDevice else { return }
+            writer.writeU64(sharedDevice.device)
+            writer.writeU64(sharedDevice.number)
         }
     }
 }

@@ -23,6 +23,11 @@ struct ExportClients {
     /// One name for each connection.
     var names: [String] { all.map(\.name) }
 
+    /// The connections that a restart closes, each with the reason.
+    var closedAtRestart: [String] {
+        all.compactMap { client in client.handoverObstacle.map { "\(client.name) (\($0))" } }
+    }
+
     mutating func add(_ client: ExportClient) {
         all.append(client)
         (departure, hasDroppedClient) = (.clean, false)

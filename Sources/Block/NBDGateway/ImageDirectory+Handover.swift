@@ -49,6 +49,15 @@ extension ImageDirectory: ResumableDirectory {
                 keys.insert(await key(of: found, for: client.peer, isWritable: handed.isWritable))
             }
         }
+        // Devices have joined this session before the cluster reached level 12.
+        if keys.count > 1 {
+            keys = Set(
+                keys.map {
+                    var key = $0
+                    key.writer?.sharedDevice = nil
+                    return key
+                })
+        }
         guard let (found, peer) = requests.first, let key = keys.first, keys.count == 1 else {
             throw OpenFailure(.refused, "its connections no longer count as one writer")
         }

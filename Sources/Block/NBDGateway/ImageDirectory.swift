@@ -92,7 +92,7 @@ public final class ImageDirectory: ExportDirectory {
         }
         let writer = Writer(
             found.options, from: peer, at: user, isShared: !found.info.header.hasExclusiveLock,
-            numbersConnections: await found.pool.level.supports(.numberedConnections))
+            level: await found.pool.level)
         return ImageExport.Key(identity: found.identity, pinnedID: found.pinnedID, writer: writer)
     }
 

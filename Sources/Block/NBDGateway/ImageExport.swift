@@ -21,7 +21,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
         /// See `FoundImage.pinnedID`.
         let pinnedID: String?
         /// Nil for connections that only read.
-        let writer: Writer?
+        var writer: Writer?
     }
 
     let spec: ImageSpec
@@ -134,6 +134,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
 
     /// The addresses of the NBD clients that use the export, one for each connection. Read it on the event loop.
     package var clients: [String] { connections.names }
+    var closedAtRestart: [String] { connections.closedAtRestart }
     /// True if a write has recently failed because these clients are not allowed to write.
     var isRefusingWrites: Bool { image.timeSinceRefusal.map { $0 < Self.refusalNanoseconds } ?? false }
     var isWaitingForSpace: Bool { waiting?.isWaiting ?? false }

@@ -2,16 +2,17 @@ import NBD
 import NBDGateway
 import RBD
 import Testing
+import Wire
 
 /// Which connections count as one writer.
 @Suite struct WriterTests {
     private func writer(
         _ name: String = "vm", from peer: String, rule: ImageUser.Rule = .alone, isShared: Bool = false,
-        isNumbered: Bool = true
+        level: FormatLevel = .newest
     ) throws -> Writer {
         Writer(
             try ExportName(name).options, from: peer, at: ImageUser(rule: rule, seat: "host boot socket"),
-            isShared: isShared, numbersConnections: isNumbered)
+            isShared: isShared, level: level)
     }
 
     @Test func eachMachineIsOneWriter() throws {
@@ -25,7 +26,10 @@ import Testing
     @Test func clientsOfSharedImageHaveOneSession() throws {
         #expect(
             try writer(from: "10.0.0.7:1", isShared: true)
-                == writer("vm@@device=a.1", from: "10.0.0.8:1", isShared: true))
+                == writer("vm@@device=a.1", from: "10.0.0.8:1", isShared: true, level: FormatLevel(rawValue: 11)))
+        #expect(
+            try writer("vm@@device=a.1", from: "", isShared: true) != writer("vm@@device=a.2", from: "", isShared: true)
+        )
         #expect(try writer(from: "10.0.0.7:1", rule: .shared) == writer(from: "10.0.0.8:1", rule: .shared))
         #expect(
             try writer("vm@@attachment=1", from: "", isShared: true)
@@ -45,7 +49,7 @@ import Testing
     @Test func connectionsOfDeviceHaveOneSeatAndSessionsOfTheirOwn() throws {
         let (first, second) = (try writer("vm@@device=a.1", from: ""), try writer("vm@@device=a.2", from: ""))
         #expect(first.seat == second.seat && first != second)
-        #expect(try writer("vm@@device=a.1", from: "", isNumbered: false).connection == nil)
+        #expect(try writer("vm@@device=a.1", from: "", level: FormatLevel(rawValue: 10)).connection == nil)
     }
 
     @Test(arguments: ["attachment=3,wait-for-space", "attachment:3@@wait-for-space"])

@@ -105,7 +105,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         let cookie = ClientLimits.randomNumber()
         let handleRecord = OpenHandleRecord(
             client: cookie, mayHaveWritten: false, peers: SessionUsers(user.peer).listedInHeader,
-            attachment: user.pathAttachment)
+            attachment: user.pathAttachment, sharedDevice: user.sharedDevice)
         let opened = try await resolveAndWatch(
             name, at: snapshot, in: pool, cookie: cookie, as: handleRecord, by: user.actor)
         if user.yields, user.checksForUsers, opened.snapshot == nil {
@@ -399,9 +399,11 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         // Include the announced owner, because Ceph clients do not wait until this session has read the header.
         let known = user.yields ? [backing.info.header.knownOwner] : [image.knownOwner, announcedOwner]
         let isOpen = !image.tracker.hasExclusiveLock
-        return Claimant(
+        var claimant = Claimant(
             image.tracker.ownership.ownEntry, attachment: user.attachment, connection: user.connection, now: Self.now,
             hasEnded: user.hasEnded, isUnreported: { !isOpen && !known.contains($0.client) })
+        claimant.sharedDevice = user.sharedDevice
+        return claimant
     }
 
     public func takeOver() {

@@ -24,7 +24,7 @@ extension ImageSession {
         // a new takeover.
         let handleRecord = OpenHandleRecord(
             client: cookie, mayHaveWritten: user.pathHost == nil, peers: users.listedInHeader,
-            attachment: user.attachment)
+            attachment: user.attachment, sharedDevice: user.sharedDevice)
         Task { [weak self] in
             var hasRenewedRights = false
             while self != nil {

@@ -33,6 +33,8 @@ public struct ImageUser: Sendable {
     package var actor = ImageActor.user
     /// Set if the user is one connection of a block device.
     package var connection: DeviceConnection?
+    /// The same for a shared image, where the connection replaces only those of its own device.
+    package var sharedDevice: DeviceConnection?
     /// Set if the user is one of a host's paths. It must have an attachment, and must not reopen.
     package var pathHost: (any PathHost)?
     package var pathAttachment: UInt64? { pathHost == nil ? nil : attachment }

@@ -9,6 +9,8 @@ package struct Claimant: Sendable {
     package var entry: ImageOwner
     package var attachment: UInt64?
     package var connection: DeviceConnection?
+    /// See `ImageUser.sharedDevice`.
+    package var sharedDevice: DeviceConnection?
     /// The current time, in seconds since 1970.
     package var now: UInt64
     /// True for the name of a process that has certainly ended.

@@ -10,7 +10,8 @@ import Wire
 /// 2. The header names us as the owner, in a request that also checks that none of this has changed.
 /// 3. All clients that have the image open are notified. They answer when they have seen the change, and none of their
 ///    earlier requests is in progress. Clients whose watches have expired, or whose processes have ended, cannot
-///    answer. They are blocklisted, so that their requests in transit are refused.
+///    answer. They are blocklisted, so that their requests in transit are refused. On a shared image, so are the
+///    earlier connections of our device.
 ///
 /// A state machine without I/O: `Step` says what to do next, and the methods take the result.
 package struct Takeover: Sendable {
@@ -70,7 +71,9 @@ package struct Takeover: Sendable {
     /// `cookie` is our client instance, and our watch cookie.
     package init(_ claimant: Claimant, cookie: UInt64, peers: [String]) {
         (self.claimant, self.cookie) = (claimant, cookie)
-        record = OpenHandleRecord(client: cookie, mayHaveWritten: true, peers: peers, attachment: claimant.attachment)
+        record = OpenHandleRecord(
+            client: cookie, mayHaveWritten: true, peers: peers, attachment: claimant.attachment,
+            sharedDevice: claimant.sharedDevice)
     }
 
     package func begin() -> Step { .request(OwnershipRecords.readOperations(for: claimant.entry.seat)) }
@@ -208,7 +211,10 @@ package struct Takeover: Sendable {
             let watcher = watchers.first {
                 $0.client == handleRecord.client && ImageNaming.openHandleKey($0.cookie) == entry.key
             }
-            if let watcher, !claimant.hasEnded(watcher.name) {
+            if claimant.sharedDevice?.replaces(handleRecord.sharedDevice) == true {
+                // Nothing in the header stops it, and a write may still be on its way there.
+                silent.append(handleRecord.client)
+            } else if let watcher, !claimant.hasEnded(watcher.name) {
                 awaitedClientKeys.insert(entry.key)
                 if watcher.isOfCeph { cephClientKeys.insert(entry.key) }
             } else if watcher != nil, !hasProbedDeadClients {

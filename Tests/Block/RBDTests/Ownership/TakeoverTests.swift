@@ -42,6 +42,25 @@ import RBD
         #expect(try await bench.images.info("x").header.owner?.name == "run 13")
     }
 
+    /// The first session of device 1 has not written yet: its first write may be the late one.
+    @Test func deviceOnSharedImageFencesOnlyItsEarlierConnections() async throws {
+        try await bench.images.create("x", size: ByteCount(1 << 20))
+        let connections: [UInt64: (UInt64, UInt64)] = [11: (1, 5), 12: (2, 5), 13: (1, 7), 14: (1, 6)]
+        for (instance, (device, number)) in connections {
+            let record = OpenHandleRecord(
+                client: instance, mayHaveWritten: false, peers: [], sharedDevice: .init(device: device, number: number))
+            _ = try await MemoryPool.$client.withValue(instance) {
+                try await bench.images.watch("x", cookie: instance, as: record.encoded)
+            }
+        }
+        var claimant = Claimant(.shared, now: 1000, hasEnded: { _ in false })
+        claimant.sharedDevice = DeviceConnection(device: 1, number: 6)
+        let (id, takeover) = (try await bench.images.info("x").id, Takeover(claimant, cookie: 14, peers: []))
+        #expect(
+            await MemoryPool.$client.withValue(14) { await bench.images.takeOver(id, takeover) { false } } == .taken)
+        #expect(await [isBlocklisted(11), isBlocklisted(12), isBlocklisted(13)] == [true, false, false])
+    }
+
     /// The owner's watch is still valid but its process has exited, so the takeover skips the 30 s wait.
     @Test func exitedOwnerIsNotWaitedFor() async throws {
         try await bench.images.create("x", size: ByteCount(1 << 20))

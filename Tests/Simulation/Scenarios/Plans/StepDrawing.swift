@@ -34,8 +34,9 @@ final class StepDrawing {
         administrator = RandomAdministrator(commands, in: world, dice)
         faults =
             dice.chance(percent: 40) ? [] : (0..<dice.number(in: 2...6)).map { _ in dice.pick(from: Self.faultMix) }
+        // Below level 12, nothing fences a device on a shared image.
         let all: [MachineSpec.Client] =
-            world.level > 10 ? [.nbd, .nbd, .qemu, .device, .nvme, .nvme] : [.nbd, .nbd, .qemu]
+            [.nbd, .nbd, .qemu] + (world.level > 11 ? [.device] : []) + (world.level > 10 ? [.nvme, .nvme] : [])
         clients = dice.chance(percent: 70) ? all : [dice.pick(from: all)]
         (burstPercent, hasHandovers) = (dice.pick(0, 0, 40), dice.chance(percent: 40))
         (sharing, nqns) = ((dice.pick(0, 0, 20, 60), dice.chance(percent: 40)), dice.pick(1, 1, 2))

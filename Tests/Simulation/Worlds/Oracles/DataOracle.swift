@@ -83,9 +83,6 @@ final class DataOracle: RequestObserver {
             return (.bytes, "a handover puts a change over a later one that overlaps it")
         }
         if run.hasOccurred(.duplicateAddress) { return (.bytes, Self.staleRead) }
-        if disk.mayBeShared, sources.contains(where: { $0.request.wasRepeated && $0.machine.spec.client == .device }) {
-            return (.bytes, "a change that a device has repeated on a shared image replaces a later one")
-        }
         if let write = sources.first(where: \.request.wasRepeated) {
             return (
                 .bytes, "a change that a machine with \(write.machine.spec.client) has repeated replaces a later one"
