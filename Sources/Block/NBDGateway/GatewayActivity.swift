@@ -53,6 +53,7 @@ public final class GatewayActivity: Sendable {
         report.use(all.flatMap(\.exports))
         report.setLoads(all.flatMap(\.loads) + state.withLock(\.ceph.loads))
         (report.displaced, report.waiting) = (all.flatMap(\.displaced), all.flatMap(\.waiting))
+        report.closedAtRestart = .init(all.flatMap(\.closedAtRestart))
         addPendingLogLines(to: &report)
     }
 

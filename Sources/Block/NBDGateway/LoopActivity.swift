@@ -11,6 +11,7 @@ final class LoopActivity: @unchecked Sendable {
         var loads: [GatewayReport.Load] = []
         var displaced: [GatewayReport.Incident] = []
         var waiting: [GatewayReport.Incident] = []
+        var closedAtRestart: [GatewayReport.Incident] = []
     }
 
     let number: Int
@@ -95,7 +96,10 @@ final class LoopActivity: @unchecked Sendable {
         }
         return Report(
             exports: images.map { .init(image: $0.description, clients: $1.flatMap(\.clients).sorted()) },
-            loads: lastLoads, displaced: incidents(\.isRefusingWrites), waiting: incidents(\.isWaitingForSpace))
+            loads: lastLoads, displaced: incidents(\.isRefusingWrites), waiting: incidents(\.isWaitingForSpace),
+            closedAtRestart: exports.flatMap { export in
+                export.closedAtRestart.map { .init(image: export.spec.description, text: $0) }
+            })
     }
 
     private func incidents(_ isConcerned: (ImageExport) -> Bool) -> [GatewayReport.Incident] {

@@ -25,6 +25,8 @@ private final class FakeHost: HostServices, CommandTransport {
         var elections = 0
         var refusal: String?
         var broken: String?
+        /// The reply to `gateway ls`.
+        var gateways = "[]"
     }
     let state: Mutex<State>
     let shown = Mutex<[String]>([])
@@ -91,6 +93,7 @@ private final class FakeHost: HostServices, CommandTransport {
                     #"{"osd":\#(osd),"up":1,"up_from":\#(epoch)}"#
                 }
                 return answer(#"{"osds":[\#(osds.joined(separator: ","))]}"#)
+            case "gateway ls": return answer(state.gateways)
             case "osd ok-to-stop": return state.refusal.map { refuse(EBUSY, $0) } ?? answer("")
             case "health": return answer(#"{"status":"HEALTH_WARN","checks":{"DAEMON_OLD_VERSION":{"count":1}}}"#)
             default: return refuse(EINVAL, "the monitor knows no command '\(words)'")
@@ -113,7 +116,7 @@ private final class FakeHost: HostServices, CommandTransport {
     }
 
     func upgrade() async throws { try await HostUpgrade(self, maintenanceLock, output: output).run() }
-    func show() throws { try HostUpgrade(self, maintenanceLock, output: output).show() }
+    func show() async throws { try await HostUpgrade(self, maintenanceLock, output: output).show() }
     func run(_ command: String...) async throws -> Int32 {
         try await LockedCommand(self, maintenanceLock, output: output).run(command)
     }
@@ -128,7 +131,7 @@ private final class FakeHost: HostServices, CommandTransport {
 
     @Test func gatewayRestartsLastAndUpgradeIsIdempotent() async throws {
         let host = FakeHost()
-        try host.show()
+        try await host.show()
         #expect(
             host.printed == [
                 "restart nacre-mon.service, which has mon.pearl", "restart nacre-osd@0.service, which has osd.0",
@@ -140,6 +143,25 @@ private final class FakeHost: HostServices, CommandTransport {
         try await host.upgrade()
         #expect(host.done == Self.all + ["end"])
         #expect(host.printed.last == "all daemons of this host run \(Release.name)")
+    }
+
+    @Test func clientsThatLoseTheirConnectionAreNamedFirst() async throws {
+        func gateway(_ name: String, _ fields: String) -> String {
+            #"{"name":"\#(name)","state":"serves","entity":"","addrs":[],\#(fields)}"#
+        }
+        let closed = #""num_closed_at_restart":3,"closed_at_restart":["a (TLS) on rbd/one"]"#
+        let old = #""num_clients":1,"exports":[{"image":"rbd/two","num_clients":1,"clients":["b"]}]"#
+        let host = FakeHost {
+            $0.services[0].hasGateway = true
+            $0.gateways = "[\(gateway("pearl", closed)),\(gateway("pearl:1", old)),\(gateway("pearl2", closed))]"
+        }
+        try await host.upgrade()
+        #expect(
+            host.printed.starts(with: [
+                "will lose its connection: a (TLS) on rbd/one", "will lose its connection: 2 more of gateway pearl",
+                "will lose its connection if it uses TLS, NVMe or vhost-user: b on rbd/two",
+                "restarts nacre-mon.service",
+            ]))
     }
 
     @Test func lockReleaseWaitsForElection() async throws {

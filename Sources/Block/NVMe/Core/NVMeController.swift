@@ -52,7 +52,8 @@ package final class NVMeController: CommandSet, PathController {
     /// Begins to use the export. This must be the first event.
     package func start(peer: String, isSilent: @escaping () -> Bool) {
         namespace?.path?.attach(self)
-        namespace?.join(as: ExportClient(name: peer, tracksSize: true, isSilent: isSilent) { self.end() })
+        namespace?.join(
+            as: ExportClient(name: peer, tracksSize: true, handoverObstacle: "NVMe", isSilent: isSilent) { self.end() })
     }
 
     /// Answers the Connect command of an I/O queue, and returns whether it has succeeded.

@@ -62,7 +62,9 @@ public final class VirtioBlockServer: Sendable {
         guard let disk = opened else { return }
         let loop = disk.loop ?? loop
         let (frontEnd, client) = try loop.submit {
-            let client = ExportClient(name: peer, tracksSize: true, disconnect: { connections.disconnect(connection) })
+            let client = ExportClient(
+                name: peer, tracksSize: true, handoverObstacle: "vhost-user",
+                disconnect: { connections.disconnect(connection) })
             disk.joined(by: client)
             disk.writerJoined()
             let frontEnd = FrontEnd(connection, access(disk), budget, on: loop) {

@@ -28,6 +28,19 @@ public struct GatewayReport: Hashable, Sendable {
     /// Clients whose writes wait for space.
     package var waiting: [Incident] = []
 
+    /// The clients whose connections a restart of the gateway closes. Nil if the gateway does not tell.
+    package var closedAtRestart: Selection?
+
+    /// The first few of `count` clients.
+    package struct Selection: Hashable, Sendable {
+        package var first: [Incident]
+        package var count: UInt32
+
+        package init(_ all: [Incident]) {
+            (first, count) = (Array(all.prefix(MonitorLimits.gatewayTakeovers)), UInt32(all.count))
+        }
+    }
+
     /// Something that has happened to the clients of an image.
     package struct Incident: Hashable, Sendable {
         package var image: String
@@ -131,14 +144,25 @@ public struct GatewayReport: Hashable, Sendable {
                 return load
             }
             guard version > 3 else { return report }
-            for list in Self.incidents {
-                report[keyPath: list] = try r.readArray(atMost: MonitorLimits.gatewayTakeovers) { r throws(WireError) in
-                    Incident(
-                        image: try r.readString(atMost: MonitorLimits.word),
-                        text: try r.readString(atMost: MonitorLimits.word))
-                }
-            }
+            for list in Self.incidents { report[keyPath: list] = try Self.readIncidents(from: &r) }
+            guard version > 4 else { return report }
+            report.closedAtRestart = Selection(try Self.readIncidents(from: &r))
+            report.closedAtRestart?.count = try r.readU32()
             return report
+        }
+    }
+
+    private static func readIncidents(from reader: inout ByteReader) throws(WireError) -> [Incident] {
+        try reader.readArray(atMost: MonitorLimits.gatewayTakeovers) { r throws(WireError) in
+            Incident(
+                image: try r.readString(atMost: MonitorLimits.word), text: try r.readString(atMost: MonitorLimits.word))
+        }
+    }
+
+    private static func write(_ incidents: [Incident], to writer: inout ByteWriter) {
+        writer.writeArray(incidents.prefix(MonitorLimits.gatewayTakeovers)) { w, incident in
+            w.writeString(incident.image)
+            w.writeString(incident.text)
         }
     }
 
@@ -147,7 +171,7 @@ public struct GatewayReport: Hashable, Sendable {
     public var encoded: Bytes {
         .encoding { writer in
             // Monitors that only know version 1 skip the new fields.
-            writer.versioned(tracksCephClients ? 4 : 2) { w in
+            writer.versioned(!tracksCephClients ? 2 : closedAtRestart == nil ? 4 : 5) { w in
                 w.writeString(name)
                 w.writeArray(addresses) { $0.writeString($1) }
                 w.writeArray(exports) { w, export in
@@ -170,12 +194,10 @@ public struct GatewayReport: Hashable, Sendable {
                     w.writeString(load.cause)
                 }
                 guard tracksCephClients else { return }
-                for list in Self.incidents {
-                    w.writeArray(self[keyPath: list].prefix(MonitorLimits.gatewayTakeovers)) { w, incident in
-                        w.writeString(incident.image)
-                        w.writeString(incident.text)
-                    }
-                }
+                for list in Self.incidents { Self.write(self[keyPath: list], to: &w) }
+                guard let closedAtRestart else { return }
+                Self.write(closedAtRestart.first, to: &w)
+                w.writeU32(closedAtRestart.count)
             }
         }
     }

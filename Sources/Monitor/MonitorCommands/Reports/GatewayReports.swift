@@ -48,12 +48,17 @@ package struct GatewayLine: Codable, Hashable, Sendable {
     package var numClients: UInt32?
     /// The first few of the images in use.
     package var exports: [Export]?
+    /// How many connections a restart of the gateway closes, and the first few of them. Absent if it does not tell.
+    package var numClosedAtRestart: UInt32?
+    package var closedAtRestart: [String]?
 
     init(_ name: String, _ record: GatewayRecord, _ state: GatewayState, _ reported: GatewayReport?) {
         (self.name, self.state, entity, addrs) = (name, state.rawValue, record.entity, record.addresses)
         if record.silentSince != 0 { silentSince = Text.time(record.silentSince) }
         (numImages, numClients) = (reported?.exportCount, reported?.clientCount)
         exports = reported?.exports.map { Export(image: $0.image, numClients: $0.clientCount, clients: $0.clients) }
+        numClosedAtRestart = reported?.closedAtRestart?.count
+        closedAtRestart = reported?.closedAtRestart?.first.map { "\($0.text) on \($0.image)" }
     }
 }
 

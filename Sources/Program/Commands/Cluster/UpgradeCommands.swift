@@ -13,7 +13,7 @@ struct UpgradeCommand: AsyncParsableCommand {
             Restarts those that run another program, one after the other, while disks stay in use. It waits until it is the turn of \
             this host, so it can run on all hosts at once. If it is interrupted, the same command continues.
             """)
-    @Flag(help: "Show what would be restarted.") var dryRun = false
+    @Flag(help: "Show what would be restarted, and who would lose a connection.") var dryRun = false
     @Flag(help: "Also give each daemon a service of its own, if this host does not have that yet.") var services = false
     @OptionGroup var lockOptions: MaintenanceLockOptions
 
@@ -21,7 +21,7 @@ struct UpgradeCommand: AsyncParsableCommand {
         try await lockOptions.withMaintenanceLockClient("upgrade") { own, output in
             if services { try await ServiceMigration(lock: own, output: output).run(isDryRun: dryRun) }
             let upgrade = HostUpgrade(LocalServices(), own, output: output)
-            guard !dryRun else { return try upgrade.show() }
+            guard !dryRun else { return try await upgrade.show() }
             try await upgrade.run()
             try HostUnits.enableServices()
         }

@@ -10,6 +10,11 @@ package struct DaemonCommandLine: Hashable, Sendable {
     /// The only daemon of a `nacre up`; nil if it runs all.
     package var part: HostPart?
 
+    /// True if the process has an NBD gateway.
+    package var hasGateway: Bool { command == "nacre nbd" || kind == .host || part == .nbd }
+    /// True if the reads and writes of disks need this process.
+    package var servesDisks: Bool { kind != .gateway || hasGateway }
+
     /// Parses the words of a command line, with the program's path first. Nil for any other process.
     package init?(_ arguments: [String]) {
         guard arguments.count > 1, arguments[0].split(separator: "/").last?.hasPrefix("nacre") == true else {

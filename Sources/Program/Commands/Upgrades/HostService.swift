@@ -38,6 +38,8 @@ package struct HostService: Hashable, Sendable {
     package var daemons: HostDaemons
     /// True if the process runs another executable than this program.
     package var isOld: Bool
+    /// True if the process has an NBD gateway.
+    package var hasGateway = false
 
     package init(_ name: String, _ kind: Kind, _ daemons: HostDaemons = HostDaemons(), isOld: Bool) {
         (self.name, self.kind, self.daemons, self.isOld) = (name, kind, daemons, isOld)

@@ -8,6 +8,8 @@ struct PlannedRestart: Report, Hashable, Sendable {
     var service: String
     /// The daemons in the process, such as `osd.1`.
     var daemons: [String]
+    /// For the first process with a gateway: the clients that will lose their connection.
+    var warnings: [String]?
 }
 
 /// `nacre upgrade`: restarts the processes of this host that run an older program, one at a time, while the others
@@ -31,18 +33,28 @@ package struct HostUpgrade: Sendable {
         try services.running().filter(\.isOld).sorted(by: HostService.isBefore)
     }
 
+    /// The clients that the restart of these processes disconnects.
+    private func warnings(for restarts: [HostService]) async -> [String] {
+        guard restarts.contains(where: \.hasGateway) else { return [] }
+        return await RestartWarnings(host: lock.host, administration: lock.administration).lines()
+    }
+
     /// Shows what `run` would do.
-    package func show() throws(CommandError) {
-        let restarts = try servicesToRestart().map { service in
+    package func show() async throws(CommandError) {
+        let old = try servicesToRestart()
+        let (warnings, gateway) = (await warnings(for: old), old.first(where: \.hasGateway))
+        let restarts = old.map { service in
             let monitors = service.daemons.monitors.sorted().map { "mon.\($0)" }
             return PlannedRestart(
-                service: service.name, daemons: monitors + service.daemons.osds.sorted().map { "osd.\($0)" })
+                service: service.name, daemons: monitors + service.daemons.osds.sorted().map { "osd.\($0)" },
+                warnings: service == gateway && !warnings.isEmpty ? warnings : nil)
         }
         output.show(restarts) { restarts in
             guard !restarts.isEmpty else { return Self.upToDateMessage }
             return restarts.map { restart in
                 "restart \(restart.service)"
                     + (restart.daemons.isEmpty ? "" : ", which has \(restart.daemons.joined(separator: ", "))")
+                    + (restart.warnings ?? []).map { "\n  \($0)" }.joined()
             }.joined(separator: "\n")
         }
     }
@@ -51,6 +63,7 @@ package struct HostUpgrade: Sendable {
 
     /// Restarts the processes. Throws if one does not start, and leaves the remaining ones as they are.
     package func run() async throws(CommandError) {
+        for warning in await warnings(for: try servicesToRestart()) { output.printMessage(warning) }
         var done: Set<String> = []
         while let next = try servicesToRestart().first {
             guard done.insert(next.name).inserted else {

@@ -82,7 +82,11 @@ package struct LocalServices: HostServices {
             return unit
         }
 
-        var service: HostService { HostService(name, call.kind, daemons, isOld: !isNew) }
+        var service: HostService {
+            var service = HostService(name, call.kind, daemons, isOld: !isNew)
+            service.hasGateway = call.hasGateway
+            return service
+        }
 
         /// Whether the process runs the same program as this one.
         private var isNew: Bool { LocalServices.haveSameContent("\(proc)/exe", LocalServices.program) }

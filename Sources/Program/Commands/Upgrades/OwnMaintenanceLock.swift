@@ -11,9 +11,9 @@ import Wire
 /// Monitors of release 0.1 have no such lock. While such a monitor leads, only the leader's host may restart its
 /// daemons. So there is still only one host in maintenance, and eventually a newer monitor leads.
 package struct OwnMaintenanceLock: Sendable {
-    private let host: String
+    let host: String
     private let purpose: String
-    private let administration: Administration
+    let administration: Administration
     private let isForced: Bool
     /// Waits for a second.
     private let pause: @Sendable () async throws(CommandError) -> Void
