@@ -9,7 +9,7 @@ import Synchronization
 import Wire
 
 /// Writes a report if this process crashes, and uploads all of this host's reports to the monitors. So if a daemon can
-/// no longer start, the other daemons on its host upload its reports.
+/// no longer start, the other daemons on its host upload its reports. They also report a daemon that was killed.
 enum CrashReporter {
     typealias Key = @Sendable () async -> Keyring.Entry?
 
@@ -17,6 +17,7 @@ enum CrashReporter {
         var daemon = ""
         var monitors: [Endpoint] = []
         var key: Key = { nil }
+        var marker: RunMarker?
     }
 
     private static let state = Mutex(State())
@@ -24,14 +25,17 @@ enum CrashReporter {
 
     /// Call this once, before any daemon starts.
     static func install(for daemon: String) {
-        updateReportHeader { $0.daemon = daemon }
         let directory = CrashDirectory.current.flatMap { $0.prepare() ? $0 : nil }
+        updateReportHeader { ($0.daemon, $0.marker) = (daemon, directory.flatMap(RunMarker.init)) }
         nacre_crash_install(directory?.path ?? "")
         guard let directory else {
             return DaemonLog.logger("crash").warning("crash reports go only to this log: set NACRE_CRASH_DIR")
         }
         Task { await PeriodicJobs().run("crash reports", every: period) { try await upload(directory) } }
     }
+
+    /// The process ends or restarts by its own decision.
+    static func willExit() { state.withLock { $0.marker.take() }?.remove() }
 
     /// Sets the daemon name for crash reports once the OSD's id is known. Applies only to an OSD that has its own
     /// process.
@@ -50,25 +54,51 @@ enum CrashReporter {
                     "daemon \(state.daemon)", "host \(HostName.current)", "release \(Release.name)",
                     "build \(String(cString: nacre_build_id()))",
                 ] + state.monitors.prefix(9).map { "monitor \($0)" }
-            nacre_crash_describe(lines.map { $0 + "\n" }.joined())
+            let header = lines.map { $0 + "\n" }.joined()
+            nacre_crash_describe(header)
+            // Without monitors, no cluster could be told.
+            if !state.monitors.isEmpty { state.marker?.describe(header: header) }
+        }
+    }
+
+    /// The markers of the daemons that were killed. A daemon that has crashed has a report instead.
+    private static func killedDaemons(in directory: CrashDirectory) -> [(marker: RunMarker, text: String)] {
+        let markers = RunMarker.abandoned(in: directory)
+        let crashed = directory.reports.flatMap { CrashReport.values("process", in: $0.text) }
+        return markers.filter { marker, text in
+            let isKilled = UncleanEnd(text: text).map { !crashed.contains("\($0.process)") } ?? false
+            if !isKilled { marker.remove() }
+            return isKilled
         }
     }
 
     private static func upload(_ directory: CrashDirectory) async throws {
-        let (own, reports) = (state.withLock(\.self), directory.reports)
-        guard !reports.isEmpty, !own.monitors.isEmpty else { return }
+        let own = state.withLock(\.self)
+        guard !own.monitors.isEmpty else { return }
+        let reports = directory.reports
+        var killed = killedDaemons(in: directory)
+        defer { for (marker, _) in killed { marker.release() } }
+        guard !reports.isEmpty || !killed.isEmpty else { return }
         let cluster = try await Cluster.connect(
             monitors: own.monitors, name: ClientName.own("crash"), key: await own.key(),
             logger: DaemonLog.logger("crash"))
         let voters = (try? await cluster.map().monitors.map(\.endpoint)) ?? []
         let addresses = Set((own.monitors + voters).map(\.description))
-        for (name, text) in reports {
-            // All clusters of a user share the directory, so skip the reports of other clusters.
+        /// All clusters of a user share the directory.
+        func isOfThisCluster(_ text: String) -> Bool {
             let monitors = CrashReport.values("monitor", in: text)
-            guard monitors.isEmpty || !addresses.isDisjoint(with: monitors) else { continue }
+            return monitors.isEmpty || !addresses.isDisjoint(with: monitors)
+        }
+        func post(_ text: String) async -> Bool {
             let command = CrashReport.postCommand.split(separator: " ").map(String.init)
-            guard (try? await cluster.command(command, input: Bytes(text)))?.errno == 0 else { break }
+            return (try? await cluster.command(command, input: Bytes(text)))?.errno == 0
+        }
+        for (name, text) in reports where isOfThisCluster(text) {
+            guard await post(text) else { break }
             directory.remove(name)
+        }
+        while let index = killed.firstIndex(where: { isOfThisCluster($0.text) }), await post(killed[index].text) {
+            killed.remove(at: index).marker.remove()
         }
         await cluster.shutdown()
     }

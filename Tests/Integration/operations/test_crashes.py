@@ -2,11 +2,13 @@
 
 import errno
 import json
+import re
 import signal
 import tarfile
 
 import pytest
 from harness.ceph import admit
+from harness.handover import renew
 from harness.processes import wait_until
 
 
@@ -29,6 +31,23 @@ def test_crash_is_reported_until_it_is_archived(own_cluster):
     cluster.nacre("crash", "archive", report["crash_id"])
     assert "RECENT_CRASH" not in cluster.health_checks() and cluster.nacre.json("crash", "ls-new") == []
     assert cluster.nacre("crash", "stat") == "1 crashes recorded\n"
+
+
+@pytest.mark.long
+def test_killed_daemon_is_in_the_log_once(own_cluster):
+    cluster = own_cluster(encrypted=True)
+
+    def killed():
+        return sorted(re.findall(r"(\S+) on \S+ \(process \d+\) ended without a shutdown", cluster.nacre("log", "last", 500)))
+
+    cluster.daemons["osd.0"].stop()
+    crash(cluster, "osd.1")
+    renew(cluster.daemons["nbd"])
+    for name in "mon.a", "osd.2", "nbd":
+        cluster.daemons[name].kill()
+    cluster.start_again()
+    wait_until("the log has them", lambda: len(killed()) >= 3 and cluster.nacre.json("crash", "ls"))
+    assert killed() == ["mon.a", "nbd", "osd.2"] and len(cluster.nacre.json("crash", "ls")) == 1
 
 
 @pytest.mark.long

@@ -108,8 +108,16 @@ package enum CrashCommands {
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         try draft.require(.crashReports)
-        guard arguments.input.count <= CrashReport.byteLimit, let crash = CrashReport(text: String(arguments.input))
-        else { throw CommandFailure(EINVAL, "the file is not a crash report") }
+        let input = arguments.input.count <= CrashReport.byteLimit ? String(arguments.input) : ""
+        if let end = UncleanEnd(text: input) {
+            draft.log(
+                LogLine(seconds: view.wallSeconds, monitor: view.identity.name, level: .warning, text: end.logLine),
+                in: .cluster)
+            return CommandResult("")
+        }
+        guard let crash = CrashReport(text: input) else {
+            throw CommandFailure(EINVAL, "the file is not a crash report")
+        }
         guard draft.records.crash(crash.crashId) == nil else { return CommandResult("") }
         let kept = draft.records.crashes
         if kept.count >= MonitorBounds.crashes { draft.setCrash(evictionCandidate(among: kept).crashId, to: nil) }
