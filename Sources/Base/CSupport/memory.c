@@ -1,10 +1,14 @@
 #define _GNU_SOURCE
 #include "csupport.h"
 
+#include <errno.h>
 #include <link.h>
+#include <linux/capability.h>
 #include <malloc.h>
 #include <stdbool.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 // Present in programs that are linked with tcmalloc; tests are not.
@@ -31,6 +35,29 @@ void nacre_memory_give_back(void) {
     if (MallocExtension_ReleaseFreeMemory) MallocExtension_ReleaseFreeMemory();
     else malloc_trim(0);
     dl_iterate_phdr(forget_code, NULL);
+}
+
+static int lock_code(struct dl_phdr_info *object, size_t size, void *unused) {
+    (void)size, (void)unused;
+    for (int n = 0; n < object->dlpi_phnum; n++) {
+        const ElfW(Phdr) *part = &object->dlpi_phdr[n];
+        if (part->p_type != PT_LOAD) continue;
+        if (mlock2((void *)(object->dlpi_addr + part->p_vaddr), part->p_filesz, MLOCK_ONFAULT) != 0) return errno;
+    }
+    return 0;
+}
+
+int nacre_memory_lock_code(void) { return dl_iterate_phdr(lock_code, NULL); }
+
+void nacre_memory_become_io_flusher(void) { prctl(PR_SET_IO_FLUSHER, 1, 0, 0, 0); }
+
+void nacre_memory_drop_capability(void) {
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3];
+    if (syscall(SYS_capget, &header, sets) != 0) return;
+    unsigned others = ~CAP_TO_MASK(CAP_SYS_RESOURCE);
+    sets[0].effective &= others, sets[0].permitted &= others, sets[0].inheritable &= others;
+    syscall(SYS_capset, &header, sets);
 }
 
 void nacre_memory_trim(size_t bytes) {

@@ -9,6 +9,13 @@ import Wire
 
 /// Parses the command line and runs the command. Errors become one line on standard error and an exit status.
 package enum Program {
+    /// Must be called on the main thread, before any other thread exists.
+    package static func prepareProcess() {
+        let arguments = CommandLine.arguments
+        let keepsDevices = zip(arguments, arguments.dropFirst()).contains { $0 == ("device", "keep") }
+        if keepsDevices || DaemonCommandLine(arguments)?.servesDisks == true { MemoryProtection.begin() }
+    }
+
     /// Runs the command that this process was started for.
     package static func run() async {
         // Without root, Dispatch cannot raise the priority of its threads, and would log that to the system log.

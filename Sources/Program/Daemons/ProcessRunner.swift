@@ -44,6 +44,7 @@ package enum ProcessRunner {
         // If a peer disconnects, a write must fail, and the process must not end.
         signal(SIGPIPE, SIG_IGN)
         CrashReporter.install(for: name)
+        defer { CrashReporter.willExit() }
         raiseOpenFileLimit()
         let terminal = Terminal()
         var successor = Successor(ignoresHangup: terminal.isIgnored)
@@ -93,6 +94,7 @@ package enum ProcessRunner {
                     if let error = await daemon.failed() { sink.yield(.failed(error)) }
                 }
             case .allServing:
+                if !endsWhenReady, !running.isEmpty { settleMemory() }
                 if let last { announce(last) }
                 if endsWhenReady { break loop }
                 ServiceManager.notify(.ready)
@@ -129,6 +131,7 @@ package enum ProcessRunner {
         // A signal to end may have arrived meanwhile.
         sink.finish()
         for await case .signal in events { return }
+        CrashReporter.willExit()
         throw successor.replaceProcess()
     }
 
@@ -161,11 +164,16 @@ package enum ProcessRunner {
         return max(1, Int(clamping: limit.rlim_cur) - 128)
     }
 
-    /// Returns unused memory to the system. Startup needs several times as much memory as normal operation: an OSD
-    /// reads its whole journal, and most of the startup code never runs again. A smaller peak follows while PGs peer
-    /// and count their objects.
-    private static func releaseFreeMemory() async {
+    /// Startup needs several times as much memory as normal operation: an OSD reads its whole journal, and most of the
+    /// startup code never runs again. So that code is dropped before the rest is locked.
+    private static func settleMemory() {
         nacre_memory_give_back()
+        guard DaemonCommandLine(CommandLine.arguments)?.servesDisks == true else { return }
+        if let warning = MemoryProtection.complete() { DaemonLog.logger("memory").notice("\(warning)") }
+    }
+
+    /// Returns unused memory to the system. A second peak follows the start, while PGs peer and count their objects.
+    private static func releaseFreeMemory() async {
         try? await Task.sleep(for: .seconds(5))
         nacre_memory_give_back()
         // The allocator would keep the peak of every recovery. The steps are small, because it holds a lock meanwhile.

@@ -24,6 +24,15 @@ uint32_t nacre_crc32c(uint32_t crc, const void *data, size_t length);
 /// breakpoints.
 void nacre_memory_give_back(void);
 
+/// Keeps each page of the program and its libraries in memory once it has been used. Returns 0 or an errno.
+int nacre_memory_lock_code(void);
+
+/// Sets PR_SET_IO_FLUSHER for this thread, and for the threads and programs that it starts.
+void nacre_memory_become_io_flusher(void);
+
+/// Gives up CAP_SYS_RESOURCE, for this thread and for what it starts.
+void nacre_memory_drop_capability(void);
+
 /// Returns about so many bytes of free heap to the system, if the program uses tcmalloc.
 void nacre_memory_trim(size_t bytes);
 

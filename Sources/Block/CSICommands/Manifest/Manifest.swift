@@ -178,7 +178,7 @@ struct Manifest {
                 securityContext:
                   allowPrivilegeEscalation: false
                   readOnlyRootFilesystem: true
-                  capabilities: {drop: [ALL], add: [DAC_OVERRIDE]}
+                  capabilities: {drop: [ALL], add: [DAC_OVERRIDE, IPC_LOCK, SYS_RESOURCE]}
                 resources: {requests: {cpu: 250m, memory: 256Mi}}
                 volumeMounts: [\(Self.secretMount), \(Self.crashMount), {name: run, mountPath: /run/nacre}]
               - name: keep

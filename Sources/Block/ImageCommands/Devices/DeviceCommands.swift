@@ -418,6 +418,7 @@ extension DeviceCommand {
                 """)
         @Flag(help: "If this process is already running, wait until it ends.") var wait = false
         func run() throws {
+            if let warning = MemoryProtection.complete() { Terminal.printError("nacre: \(warning)\n") }
             do throws(MappingError) {
                 try DeviceSupervision.run(waits: wait) { Terminal.printError("nacre: \($0)\n") }
             } catch {
