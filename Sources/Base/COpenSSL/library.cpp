@@ -21,8 +21,16 @@
 // This library loads libcrypto, whose functions are found through it too.
 static const char *const library_name = "libssl.so.3";
 
+// The library's exit handler would free what other threads still use, or free again when they end.
+static void *load() {
+    void *library = dlopen(library_name, RTLD_NOW | RTLD_LOCAL);
+    void *initialize = library ? dlsym(library, "OPENSSL_init_crypto") : nullptr;
+    if (initialize) reinterpret_cast<decltype(&OPENSSL_init_crypto)>(initialize)(OPENSSL_INIT_NO_ATEXIT, nullptr);
+    return library;
+}
+
 static void *find(const char *function) {
-    static void *const library = dlopen(library_name, RTLD_NOW | RTLD_LOCAL);
+    static void *const library = load();
     void *found = library ? dlsym(library, function) : nullptr;
     if (found) return found;
     fprintf(
