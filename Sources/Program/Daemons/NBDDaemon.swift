@@ -121,6 +121,7 @@ package struct NBDConfiguration: Sendable {
         var options = ServerOptions(connections: min(Limits.connections, ProcessRunner.filesForConnections)) { event in
             switch event {
             case .turnedAway(let peer, let reason): logger.warning("turned away \(peer): \(reason)")
+            case .closed(let peer, let reason): logger.warning("closed the connection of \(peer): \(reason)")
             case .opened(_, let export, let peer): logger.notice("\(peer) uses \(export)")
             case .droppedLateChange(let peer, let export):
                 logger.warning("dropped a late write to \(export): \(peer) had given up its connection")

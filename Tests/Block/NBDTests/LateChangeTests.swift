@@ -25,6 +25,10 @@ import Wire
         _ = session.drain()
     }
 
+    private func passSiblingDelay() {
+        for time in [.zero, Limits.siblingDelay] { recent.tick(at: .uptimeNanoseconds(0) + time) }
+    }
+
     @Test func soleConnectionAndSeparateRangesNeedNoConfirmation() {
         let one = connect(1)
         for _ in 0..<3 { change(0, on: one) }
@@ -96,7 +100,7 @@ import Wire
         change(8, on: two)
         two.send(Self.trim(4, 2))
         #expect(two.drain() == [] && export.calls == [])
-        one.machine.waited(Limits.siblingDelay)
+        passSiblingDelay()
         #expect(two.drain() == [] && export.takeCalls() == ["trim 4+2"])
         // The answer to the first probe says nothing about the time after that change.
         #expect(one.drain() == [Self.magic[2]] && export.calls == [])
@@ -110,7 +114,7 @@ import Wire
         var sent: [UInt8] = []
         for _ in 0..<4 {
             sent += one.drain(isSilent: true)
-            one.machine.waited(Limits.siblingDelay)
+            passSiblingDelay()
             change(0, on: two)
         }
         #expect(sent == Self.magic && one.machine.end != nil)
@@ -121,6 +125,42 @@ import Wire
         for _ in 0..<Limits.rememberedChanges + excess { change(64, on: busy) }
         idle.send(Self.trim(0))
         #expect(idle.machine.hasDelayedChange == (excess > 0))
+    }
+
+    /// A write of eight pieces, of which the client has sent the first two.
+    private func beginSplitWrite() -> Session {
+        let budget = ByteBudget(), session = Session(export, connection: 9, budget: budget, recent: recent)
+        budget.hold(Limits.serverBytesInFlight)
+        session.send(ClientBytes.request(Command.write, length: UInt32(8 * Limits.ownBytes)))
+        for _ in 0..<2 { sendPiece(on: session) }
+        return session
+    }
+
+    private func sendPiece(on session: Session, sourceLocation: SourceLocation = #_sourceLocation) {
+        session.send([UInt8](repeating: 1, count: Limits.ownBytes))
+        #expect(session.drain() == [] && export.takeCalls().count == 1, sourceLocation: sourceLocation)
+        export.answerAll()
+        _ = session.drain()
+    }
+
+    @Test func splitWriteNeedsNoProbeBesideBusySiblings() {
+        let (busy, overlapping, split) = (connect(1), connect(2), beginSplitWrite())
+        overlapping.send(Self.trim(UInt64(8 * Limits.ownBytes - 8)))
+        for _ in 0..<6 {
+            for _ in 0...Limits.rememberedChanges { change(1 << 29, on: busy) }
+            #expect(overlapping.drain() == [] && export.calls == [])
+            sendPiece(on: split)
+        }
+        #expect(overlapping.drain().count == 2 && overlapping.drain() == [] && export.calls.count == 1)
+    }
+
+    @Test func restOfAnAbandonedSplitWriteIsDropped() {
+        let (new, old) = (connect(1), beginSplitWrite())
+        new.send(Self.trim(UInt64(7 * Limits.ownBytes)))
+        passSiblingDelay()
+        #expect(new.drain() == [] && export.takeCalls().count == 1)
+        old.send([UInt8](repeating: 1, count: Limits.ownBytes))
+        #expect(old.drain(isSilent: true).count == 2 && export.calls == [])
     }
 
     @Test func handoverKeepsADelayedChangeAndConfirmsIdleConnections() throws {

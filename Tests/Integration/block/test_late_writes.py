@@ -1,12 +1,14 @@
 """A write that its client has given up replaces nothing, and no repetition changes the order of writes."""
 
 import time
+from concurrent.futures import ThreadPoolExecutor
 
+import nbd
 import pytest
 from harness.connections import BLOCK, Connection
 from harness.disks import KIB, MIB
 from harness.guest import GuestSystem
-from harness.handover import renew
+from harness.handover import Gateway, renew
 from harness.processes import wait_until
 
 GATEWAY, SIGNAL = "10.77.9.1", "10.77.9.3"
@@ -36,6 +38,33 @@ def test_connections_that_change_one_block_in_turn_are_served(images, workspace)
     connections = [Connection(workspace, address, f"{images.pool}/disk") for _ in range(3)]
     for byte in range(1, 40):
         assert [connections[byte % 3].write(byte), connections[0].read()] == ["ok", byte]
+
+
+@pytest.mark.parametrize("transport", ["tcp", "unix"])
+def test_write_before_an_orderly_disconnect_is_executed(images, transport):
+    images.create("disk")
+    gateway = Gateway(images)
+    uri = gateway.uri("disk") if transport == "tcp" else f"nbd+unix:///{images.pool}/disk?socket={gateway.socket}"
+    staying = nbd.NBD()
+    staying.connect_uri(uri)
+    for byte in range(1, 6):
+        leaving = nbd.NBD()
+        leaving.connect_uri(uri)
+        staying.pwrite(bytes(BLOCK), 0)
+        leaving.aio_pwrite(nbd.Buffer.from_bytearray(bytearray([byte]) * BLOCK), 0)
+        leaving.shutdown()
+        wait_until("it is written", lambda byte=byte: staying.pread(1, 0)[0] == byte)
+    gateway.process.stop()
+
+
+@pytest.mark.long
+def test_long_overlapping_writes_of_many_connections_succeed(images, workspace):
+    images.create("disk")
+    address = images.cluster.gateways["nbd"]
+    connections = [Connection(workspace, address, f"{images.pool}/disk") for _ in range(12)]
+    with ThreadPoolExecutor(len(connections)) as threads:
+        results = threads.map(lambda each: {each.write(1, 0, 32 * MIB) for _ in range(2)}, connections)
+        assert list(results) == [{"ok"}] * len(connections)
 
 
 @pytest.mark.long

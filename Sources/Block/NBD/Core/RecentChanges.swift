@@ -7,16 +7,25 @@ import NIOCore
 /// overlapping change of a sibling. Changes are numbered from 1, and these numbers serve as the clock.
 package final class RecentChanges {
     private struct Change {
-        let range: Range<UInt64>
+        var range: Range<UInt64>
         let connection: ConnectionID
     }
 
+    /// A change that is delayed, or the rest of a split write. Overlapping changes of siblings wait for it, so that they
+    /// cannot starve it, until its client has been silent for `Limits.siblingDelay`.
     private struct Delay {
-        let change: Change
+        enum Precedence: Equatable {
+            /// It waits for its client, and has done so since this time.
+            case awaitsClient(since: NIODeadline?)
+            /// One of its pieces is at the export.
+            case isRunning
+            case expired
+        }
+
+        var change: Change
         /// The number of the last change that it must not replace.
         var barrier: Int
-        /// For how much longer overlapping changes of siblings wait for it.
-        var precedence = Limits.siblingDelay
+        var precedence = Precedence.awaitsClient(since: nil)
     }
 
     /// A ring, in which change 1 has the index 0.
@@ -40,13 +49,28 @@ package final class RecentChanges {
     /// after which the connection was in use; nil if nothing is known.
     func admit(_ range: Range<UInt64>, of connection: ConnectionID, confirmed: Int?) -> Bool {
         let change = Change(range: range, connection: connection)
-        let barrier = confirmed.map { lastOverlap(of: change, after: $0) } ?? newest
-        guard barrier == nil, !follows(delays[...], change) else {
-            delays.append(Delay(change: change, barrier: barrier ?? 0))
+        guard lastOverlap(of: change, after: confirmed) == nil, !follows(delays[...], change) else {
+            delay(range, of: connection, confirmed: confirmed)
             return false
         }
         record(change)
         return true
+    }
+
+    /// Delays a change in any case. A split write stays delayed until its end, so that no overlap with it is forgotten.
+    func delay(_ range: Range<UInt64>, of connection: ConnectionID, confirmed: Int?) {
+        let change = Change(range: range, connection: connection)
+        delays.append(Delay(change: change, barrier: lastOverlap(of: change, after: confirmed) ?? 0))
+    }
+
+    /// The first `length` bytes of the connection's delayed change begin.
+    func beginPiece(of connection: ConnectionID, length: UInt64) {
+        guard let index = index(of: connection) else { return }
+        let rest = delays[index].change.range
+        (delays[index].change.range, delays[index].precedence) = (
+            rest.lowerBound + length..<rest.upperBound, .isRunning
+        )
+        record(Change(range: rest.lowerBound..<rest.lowerBound + length, connection: connection))
     }
 
     /// The change after which the connection must confirm its use; nil while its delayed change waits for a sibling's.
@@ -62,29 +86,44 @@ package final class RecentChanges {
         if begins { record(change) }
     }
 
-    /// The client of a delayed change was asked to confirm. Siblings wait for the answer, so that they cannot starve it.
+    /// The client of a delayed change was asked to confirm it, or must send its next piece.
     func renewPrecedence(of connection: ConnectionID) {
-        if let index = index(of: connection) { delays[index].precedence = Limits.siblingDelay }
+        if let index = index(of: connection) { delays[index].precedence = .awaitsClient(since: nil) }
     }
 
-    func shortenPrecedence(of connection: ConnectionID, by time: TimeAmount) {
-        if let index = index(of: connection) { delays[index].precedence -= time }
+    /// Ends the precedence of silent clients. The time in which a change waits for a sibling's does not count.
+    package func tick(at now: NIODeadline) {
+        for (index, delay) in delays.enumerated() {
+            guard case .awaitsClient(let since) = delay.precedence else { continue }
+            let start = follows(delays[..<index], delay.change) ? now : since ?? now
+            delays[index].precedence = now - start < Limits.siblingDelay ? .awaitsClient(since: start) : .expired
+        }
     }
 
     private func index(of connection: ConnectionID) -> Int? { delays.firstIndex { $0.change.connection == connection } }
 
     private func follows(_ earlier: ArraySlice<Delay>, _ change: Change) -> Bool {
-        earlier.contains { $0.precedence > .zero && $0.change.range.overlaps(change.range) }
+        earlier.contains { $0.precedence != .expired && $0.change.range.overlaps(change.range) }
     }
 
     /// Forgotten changes count as overlapping.
-    private func lastOverlap(of change: Change, after confirmed: Int) -> Int? {
+    private func lastOverlap(of change: Change, after confirmed: Int?) -> Int? {
+        guard let confirmed else { return newest }
         let forgotten = newest - changes.count
-        for number in stride(from: newest, to: max(confirmed, forgotten), by: -1) {
-            let other = changes[(number - 1) % Limits.rememberedChanges]
-            if other.connection != change.connection, other.range.overlaps(change.range) { return number }
+        let (start, end, oldest) = (change.range.lowerBound, change.range.upperBound, max(confirmed, forgotten))
+        // This loop is most of what several connections cost.
+        let found = changes.withUnsafeBufferPointer { [newest] ring -> Int? in
+            var number = newest
+            while number > oldest {
+                let other = ring[Int(UInt(truncatingIfNeeded: number &- 1) % UInt(Limits.rememberedChanges))]
+                if other.range.lowerBound < end, start < other.range.upperBound, other.connection != change.connection {
+                    return number
+                }
+                number &-= 1
+            }
+            return nil
         }
-        return confirmed < forgotten ? forgotten : nil
+        return found ?? (confirmed < forgotten ? forgotten : nil)
     }
 
     private func record(_ change: Change) {

@@ -14,9 +14,9 @@ extension Transmission {
     /// False if the change is delayed.
     @inline(__always)
     func admit(_ header: RequestHeader, _ data: Bytes) -> Bool {
-        guard recent.hasSiblings || use.confirmed != recent.newest else { return true }
+        guard recent.hasSiblings || use.confirmed != recent.newest || split != nil else { return true }
         let range = header.offset..<header.offset + header.length
-        guard !recent.admit(range, of: connection, confirmed: use.confirmed) else { return true }
+        guard split != nil || !recent.admit(range, of: connection, confirmed: use.confirmed) else { return true }
         (incoming, reservedBytes, probedAfter) = (.delayed(header, data), data.count, nil)
         return false
     }
@@ -24,7 +24,11 @@ extension Transmission {
     /// True if the delayed change begins now.
     func endDelay() -> Bool {
         guard let barrier = recent.barrier(of: connection), use.isConfirmed(after: barrier) else { return false }
-        recent.endDelay(of: connection, begins: true)
+        if let split {
+            recent.beginPiece(of: connection, length: split.piece.length)
+        } else {
+            recent.endDelay(of: connection, begins: true)
+        }
         expectNextRequest()
         return true
     }
@@ -48,6 +52,12 @@ extension Transmission {
         return bytes
     }
 
-    /// This much time has passed since the last liveness check.
-    package func waited(_ time: TimeAmount) { recent.shortenPrecedence(of: connection, by: time) }
+    /// True if the input that waits ends with NBD_CMD_DISC. Its client may still listen after the end of its stream.
+    package var awaitsDisconnect: Bool {
+        let count = RequestHeader.byteCount(isExtended: isExtended)
+        guard backlog.isEmpty, held.readableBytes >= count,
+            var last = held.getSlice(at: held.writerIndex - count, length: count)
+        else { return false }
+        return RequestHeader(takenFrom: &last, isExtended: isExtended)?.type == Command.disconnect
+    }
 }

@@ -25,12 +25,19 @@ extension Transmission {
             incoming = .header
             if header.payloadBytes > 0 { awaitPayload(of: header) } else { read(header, export) }
         } else if outstanding == 0 {
-            (split, incoming) = (SplitRequest(whole: header), .piece)
+            begin(SplitRequest(whole: header))
         } else {
             stall()
             return false
         }
         return true
+    }
+
+    func begin(_ request: SplitRequest) {
+        (split, incoming) = (request, .piece)
+        guard !request.isRead else { return }
+        let rest = request.piece.offset..<request.whole.offset + request.whole.length
+        recent.delay(rest, of: connection, confirmed: use.confirmed)
     }
 
     /// False while the previous piece is in flight, or while its data waits for the socket.
@@ -50,17 +57,20 @@ extension Transmission {
             if isFirst { replies.beginRead(of: Int(whole.length), to: whole.address) }
             countUnsentBytes(replies.continueRead(with: parts))
         } else if request.isRead, !isFirst {
-            // The header of the reply has announced success, so the protocol demands a disconnect.
+            // The header of the reply has announced success for all bytes.
             if end == nil { stopAcceptingRequests(.violation("a long read has failed after its reply began")) }
             return
         } else if failure != nil && request.isRead || remaining == 0 {
             replies.append(failure, to: whole.address, isRead: request.isRead)
         }
         guard end == nil else { return }
+        if failure == nil, remaining > 0 {
+            (split, incoming) = (request, .piece)
+            return recent.renewPrecedence(of: connection)
+        }
+        recent.endDelay(of: connection, begins: false)
         if let failure, !request.isRead, remaining > 0 {
             incoming = .skipping(remaining, whole, failure)
-        } else if failure == nil, remaining > 0 {
-            (split, incoming) = (request, .piece)
         } else {
             // The following requests have waited.
             incoming = .header

@@ -110,7 +110,8 @@ extension Transmission {
         if let refusal = paused.refusal {
             (incoming, held) = (.skipping(refusal.remainingBytes, first, refusal.failure), rest)
         } else if paused.doneBytes > 0 {
-            (split, incoming, held) = (SplitRequest(whole: first, doneBytes: paused.doneBytes), .piece, rest)
+            held = rest
+            begin(SplitRequest(whole: first, doneBytes: paused.doneBytes))
             // Its reply has begun, and it stalls the client when it ends.
             if first.type == Command.read { return unsent }
         }

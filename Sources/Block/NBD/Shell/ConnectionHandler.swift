@@ -39,6 +39,8 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     private var disk: Directory.Disk?
     private var origin: ConnectionOrigin
     private var peer: String { origin.peer }
+    /// The client's stream has ended, and its last requests are still to be executed.
+    private var isHalfClosed = false
     /// False if the server's predecessor has greeted the client.
     private var needsGreeting = true
     /// What the predecessor has left of the transmission, until it continues.
@@ -152,6 +154,16 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
+        runTurn()
+    }
+
+    /// A client may send its last requests and NBD_CMD_DISC, and then shut its socket down for writing.
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        guard case ChannelEvent.inputClosed = event else { return }
+        guard case .transmitting(let transmission, _) = phase, transmission.awaitsDisconnect else {
+            return context.close(promise: nil)
+        }
+        isHalfClosed = true
         runTurn()
     }
 
@@ -279,6 +291,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
             name: peer, handoverObstacle: encryption == nil ? nil : "TLS",
             isSilent: { PeerLiveness.isSilent(on: channel) }, disconnect: { channel.close(promise: nil) })
         self.client = client
+        try? channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
         disk.joined(by: client)
         // Created once: the closure and its captures serve every turn of the connection.
         let handler = NIOLoopBound(self, eventLoop: loop)
@@ -353,7 +366,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
                 guard self.context != nil else { return }
             }
             if transmission.needsLivenessCheck || transmission.hasStaleConfirmation,
-                let count = PeerLiveness.unacknowledgedBytes(on: context.channel)
+                let count = PeerLiveness.unacknowledgedBytes(on: context.channel, mayBeHalfClosed: isHalfClosed)
             {
                 transmission.clientReceived(allBut: count)
             }
@@ -368,8 +381,9 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         case nil:
             if transmission.needsLivenessCheck { return scheduleLivenessCheck(of: transmission, context) }
             checkDelay = PeerLiveness.firstCheckDelay
-            if transmission.wantsBytes { context.read() }
+            if transmission.wantsBytes { isHalfClosed ? context.close(promise: nil) : context.read() }
         case .violation(let reason):
+            server.report(.closed(peer: peer, reason: reason))
             server.report(.ended(connection, reason: reason))
             context.close(promise: nil)
         case .disconnected, .stopped, .lost:
@@ -380,9 +394,9 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     /// No event tells when the client has received its replies, so the shell polls.
     private func scheduleLivenessCheck(of transmission: Transmission, _ context: ChannelHandlerContext) {
         guard livenessCheck == nil else { return }
-        livenessCheck = context.eventLoop.assumeIsolated().scheduleTask(in: checkDelay) { [self, checkDelay] in
+        livenessCheck = context.eventLoop.assumeIsolated().scheduleTask(in: checkDelay) { [self] in
             livenessCheck = nil
-            transmission.waited(checkDelay)
+            transmission.recent.tick(at: .now())
             runTurn()
         }
         checkDelay = min(checkDelay + checkDelay, PeerLiveness.maxCheckDelay)

@@ -167,6 +167,8 @@ public enum ServerEvent: Hashable, Sendable {
     case ended(ConnectionID, reason: String)
     /// The client has closed a connection whose unanswered change could have replaced newer data.
     case droppedLateChange(peer: String, export: String)
+    /// The server closes the connection of a client that uses an export.
+    case closed(peer: String, reason: String)
     /// The client is refused for this reason.
     case turnedAway(peer: String, reason: String)
 }

@@ -17,13 +17,15 @@ package enum PeerLiveness {
     /// If a program has closed or shut down its TCP socket, Linux answers data for it with a reset, never with an
     /// acknowledgement. This is so even while the end of the stream is not visible here, because unread bytes precede
     /// it. On a unix socket the end is always visible: every byte counts as received until the client has closed.
-    static func unacknowledgedBytes(on channel: any Channel) -> Int? {
+    static func unacknowledgedBytes(on channel: any Channel, mayBeHalfClosed: Bool) -> Int? {
+        // A reset, or a unix socket that was closed, is reported without being asked for.
+        let end = mayBeHalfClosed ? 0 : endOfInput
         let buffered = (try? channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
         let count = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
             descriptor -> Int? in
-            guard !isLocal(descriptor) else { return hasClosed(descriptor) ? nil : 0 }
+            guard !isLocal(descriptor) else { return hasClosed(descriptor, end) ? nil : 0 }
             // Checked in this order, so that a visible end takes precedence over an older acknowledgement.
-            guard let count = unacknowledged(descriptor), !hasClosed(descriptor) else { return nil }
+            guard let count = unacknowledged(descriptor), !hasClosed(descriptor, end) else { return nil }
             return count + buffered
         }
         return count ?? nil
@@ -58,8 +60,8 @@ package enum PeerLiveness {
         return ioctl(socket, UInt(TIOCOUTQ), &count) == 0 ? Int(count) : nil
     }
 
-    private static func hasClosed(_ socket: NIOBSDSocket.Handle) -> Bool {
-        var state = pollfd(fd: socket, events: endOfInput, revents: 0)
+    private static func hasClosed(_ socket: NIOBSDSocket.Handle, _ events: Int16) -> Bool {
+        var state = pollfd(fd: socket, events: events, revents: 0)
         return poll(&state, 1, 0) != 0
     }
 }
