@@ -93,7 +93,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
 
     /// The host of this NVMe path has confirmed a takeover.
     func pathTookOver() {
-        guard takeovers.record(at: .now()) else { return }
+        guard takeovers.record(of: image.info.id, at: .now()) else { return }
         gateway.record("\(clients.first ?? "a path") keeps taking it back: two machines may have one NQN", about: spec)
     }
 

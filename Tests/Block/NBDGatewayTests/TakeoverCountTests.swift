@@ -7,7 +7,7 @@ import Testing
 
     @Test func thirdTakeoverInTenMinutesIsReportedOnceAndThenForgotten() {
         var count = TakeoverCount()
-        let reported = [0, 6, 12, 13, 14].map { count.record(at: minute($0)) }
+        let reported = [0, 6, 12, 13, 14].map { count.record(of: "a", at: minute($0)) }
         #expect(reported == [false, false, false, true, false])
         #expect(count.isCompeting(at: minute(21)) && !count.isCompeting(at: minute(22)))
     }
