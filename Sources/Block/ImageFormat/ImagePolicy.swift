@@ -84,7 +84,7 @@ package enum ImagePolicy {
         Row([.incomplete, .removing], refuses: [.lookUp], to: native, Errno.noEntry),
         Row([.grouped], refuses: removals + [.moveToTrash, .migrate], to: native, Errno.tooManyLinks),
         Row([.importing], refuses: structural + [.open, .openSnapshot], to: native, Errno.busy),
-        Row([.rollingBack], refuses: [.open, .openSnapshot], to: native, Errno.busy),
+        Row([.rollingBack], refuses: [.open, .openSnapshot, .migrate], to: native, Errno.busy),
         Row(migrating, refuses: structural, to: [.user, .mirror, .worker], Errno.busy),
 
         Row(nonPrimary, refuses: changes, to: [.user, .migration], Errno.readOnly),

@@ -36,7 +36,7 @@ import Wire
         case .changeHeader: return role + migration.filter { $0.state != .migrationSource }
         case .clone, .protectSnapshot, .removeSnapshot, .addToGroup, .enableMirroring: return settled
         case .removeMirrorSnapshot: return actor == .mirror || actor == .mirrorWorker(7) ? [] : mirrored
-        case .migrate: return group + mirrored
+        case .migrate: return group + fail(Errno.busy, .rollingBack) + mirrored
         case .moveToTrash, .resumeRemoval: return group + settled
         case .remove: return group + settled + role
         case .removeIncomplete: return group

@@ -168,6 +168,7 @@ def test_interrupted_rollback(own_cluster, workspace):
     cluster.start_again()
     for text in (
         *(cluster.rbd(each, "kept") for each in ("info", "status")),
+        cluster.rbd.error("migration", "prepare", "kept", "moved"),
         *(cluster.rbd.error("snap", *each) for each in (("create", "kept@new"), ("rm", "kept@good"), ("purge", "kept"))),
     ):
         assert "rbd snap rollback rbd/kept@good" in text

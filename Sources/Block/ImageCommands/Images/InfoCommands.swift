@@ -292,13 +292,14 @@ private struct ImageReport: Report {
 private struct RollbackReport: Codable {
     /// The spec of its snapshot.
     var target: String
+    var command: String
 
     init?(of info: ImageInfo, in images: Images) {
         guard let rollback = UnfinishedRollback(of: info, in: images) else { return nil }
-        target = rollback.target
+        (target, command) = (rollback.target, rollback.command)
     }
 
-    var text: String { "not complete; if it was interrupted, run `nacre rbd snap rollback \(target)`" }
+    var text: String { "not complete; if it was interrupted, run `\(command)`" }
 }
 
 /// The parent of an image, in the output of `rbd info` and `rbd ls -l`.

@@ -16,6 +16,12 @@ package struct UnfinishedRollback: Sendable {
         target = "\(label)@\(ImageSpec.displayName(snapshot.name))"
     }
 
+    /// The command that finishes it, for a shell.
+    package var command: String {
+        let isPlain = target.allSatisfy { $0.isLetter || $0.isNumber || "-_./:@".contains($0) }
+        return "nacre rbd snap rollback " + (isPlain ? target : "'" + target.replacing("'", with: #"'\''"#) + "'")
+    }
+
     /// The error of an operation that must wait for it.
     package var refusal: RBDError {
         RBDError(

@@ -18,46 +18,10 @@ struct SessionUsers: Sendable {
         let users = clients.map(ImageUser.truncated).filter { !$0.isEmpty && seen.insert($0).inserted }
         if !users.isEmpty { present = Array(users.prefix(OwnershipLimits.maxPeers)) }
     }
-}
 
-extension ImageSession {
-    /// Sets the current users of the image through this session. Must be called on the loop.
-    public func isUsed(by clients: [String]) {
-        users.recordClients(clients)
-        updateUsersInHeader()
-    }
-
-    /// Updates the users in the header. Users may connect or disconnect during the update.
-    func updateUsersInHeader() {
-        guard users.present != users.listedInHeader, !users.isUpdatingHeader, snapshot == nil, closing == nil else {
-            return
-        }
-        users.isUpdatingHeader = true
-        let (images, id, cookie, loop, peers) = (Images(pool: backing.pool), info.id, cookie, loop, users.present)
-        Task { [weak self] in
-            await images.storeUsers(peers, of: cookie, inHeader: id)
-            loop.execute { [weak self] in
-                guard let self else { return }
-                users.listedInHeader = peers
-                users.isUpdatingHeader = false
-                updateUsersInHeader()
-            }
-        }
-    }
-}
-
-extension ImageSession {
-    /// Reserves a former name of the image in this pool, because some users still know the image by it. A failure is
-    /// ignored.
-    public func isUsed(byFormerName name: Name, of pool: RADOSPool) async {
-        try? await Images(pool: pool).note(cookie, asUserOf: name)
-    }
-}
-
-extension Images {
     /// Writes the users of a session to the header, and keeps the rest of its entry. If that fails, the users are only
     /// missing from reports.
-    func storeUsers(_ peers: [String], of cookie: UInt64, inHeader id: String) async {
+    static func store(_ peers: [String], of cookie: UInt64, inHeader id: String, of pool: any ObjectPool) async {
         let (header, key) = (ImageNaming.header(id), ImageNaming.openHandleKey(cookie))
         for _ in 0..<ImageLimits.attempts {
             guard let outputs = try? await pool.perform([.getOmap(keys: [key])], on: header) else { return }
@@ -80,7 +44,43 @@ extension Images {
             }
         }
     }
+}
 
+extension ImageSession {
+    /// Sets the current users of the image through this session. Must be called on the loop.
+    public func isUsed(by clients: [String]) {
+        users.recordClients(clients)
+        updateUsersInHeader()
+    }
+
+    /// Updates the users in the header. Users may connect or disconnect during the update.
+    func updateUsersInHeader() {
+        guard users.present != users.listedInHeader, !users.isUpdatingHeader, snapshot == nil, closing == nil else {
+            return
+        }
+        users.isUpdatingHeader = true
+        let (pool, id, cookie, loop, peers) = (backing.pool, info.id, cookie, loop, users.present)
+        Task { [weak self] in
+            await SessionUsers.store(peers, of: cookie, inHeader: id, of: pool)
+            loop.execute { [weak self] in
+                guard let self else { return }
+                users.listedInHeader = peers
+                users.isUpdatingHeader = false
+                updateUsersInHeader()
+            }
+        }
+    }
+}
+
+extension ImageSession {
+    /// Reserves a former name of the image in this pool, because some users still know the image by it. A failure is
+    /// ignored.
+    public func isUsed(byFormerName name: Name, of pool: RADOSPool) async {
+        try? await Images(pool: pool).note(cookie, asUserOf: name)
+    }
+}
+
+extension Images {
     /// The users of the image through each session, by watch cookie.
     public func users(of info: ImageInfo) async throws(RBDError) -> [UInt64: [String]] {
         try await users(ofHeader: info.id, info.name)

@@ -46,7 +46,7 @@ struct RollbackIndex: Sendable {
                 let rollback = UnfinishedRollback(of: ImageInfo(name: name, id: id, header: header), in: images)
             else { continue }
             lines.append(
-                "image '\(images.displayName(name))' is half rolled back: run `nacre rbd snap rollback \(rollback.target)`"
+                "image '\(images.displayName(name))' is half rolled back: run `\(rollback.command)`"
             )
         }
         return lines
