@@ -21,7 +21,7 @@ import Testing
 
     @Test func seedsDrawValidPlansWithAllFaultsAndClients() throws {
         var (faults, clients): (Set<Fault.Kind>, Set<MachineSpec.Client>) = ([], [])
-        for seed in UInt64(1)...200 {
+        for seed in UInt64(1)...300 {
             let plan = Plan(seed: seed, commands: catalog)
             #expect(try Plan(parsing: plan.description) == plan, "seed \(seed)")
             for case .fault(let fault) in plan.steps { faults.insert(fault.kind) }

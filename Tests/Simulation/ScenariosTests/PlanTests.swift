@@ -23,8 +23,10 @@ import Testing
 
     @Test(arguments: [
         ("wait soon", "line 1: 'wait' is no step, or lacks its argument"),
-        ("\nfault kind=fire", "line 2: 'kind=fire' has no valid value"),
-        ("fault kind=stall host=3", "the world contradicts itself, or lacks a host that a step names"),
+        ("\nstart client=iscsi", "line 2: 'client=iscsi' has no valid value: give nbd, qemu, device, nvme"),
+        ("world hosts=2", "a world needs at least 3 hosts, and at most 9 OSDs"),
+        ("load span=-1", "'load span=-1' has a number that is out of range, or no such host"),
+        ("fault kind=stall host=3", "'fault kind=stall host=3' has a number that is out of range, or no such host"),
     ])
     func wrongPlanIsRefused(text: String, message: String) {
         #expect(#expect(throws: PlanError.self) { try Plan(parsing: text) }?.description == message)
@@ -44,5 +46,10 @@ import Testing
                 fault kind=cut host=1 other=2 seconds=40
 
                 """)
+    }
+
+    @Test func linesWithoutEffectAreNamed() throws {
+        let plan = try Plan(parsing: "world gateways=1 full=true\nstop m0\nstart\nstop m0\nfault kind=handover host=1")
+        #expect(plan.ignoredLines == ["full=true", "stop m0", "fault kind=handover host=1"])
     }
 }

@@ -105,7 +105,10 @@ package final class ImageRun {
 
     private func check(_ write: CheckedWrite) {
         var outcome: Request.Result??
-        run.machine(named: write.machine)?.submit(.write, write.block..<write.block + 1, reporting: { outcome = $0 })
+        guard let machine = run.machine(named: write.machine) else {
+            return run.report(.plan, "\(Plan.Step.write(write))", "the machine has not started")
+        }
+        machine.submit(.write, write.block..<write.block + 1, reporting: { outcome = $0 })
         let deadline = site.now + UInt64(write.withinMilliseconds) * 1000
         while outcome == nil, site.now < deadline { site.events.step() }
         switch outcome ?? nil {
@@ -117,7 +120,9 @@ package final class ImageRun {
     private func start(_ spec: MachineSpec) {
         run.machine(named: spec.name)?.stop()
         switch starter.start(spec) {
-        case .failure(let refusal): site.trace("\(spec.name) does not start: \(refusal)")
+        case .failure(let refusal):
+            site.trace("\(spec.name) does not start: \(refusal)")
+            result.failedStarts.append("\(spec.name) does not start: \(refusal)")
         case .success(let machine):
             machine.layout = starter.layout(of: spec.disk)
             run.machines.append(machine)

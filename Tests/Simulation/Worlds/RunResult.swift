@@ -9,6 +9,8 @@ package struct RunResult: Codable, Sendable {
     /// How often each kind of fault has occurred, and each command has succeeded.
     package var faults: [String: Int] = [:]
     package var commands: [String: Int] = [:]
+    /// Why machines did not start.
+    package var failedStarts: [String] = []
 
     // Only for runs without images.
     package var refusals = 0

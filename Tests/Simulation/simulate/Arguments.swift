@@ -144,6 +144,9 @@ struct Arguments {
         else {
             Simulate.fail("--seeds takes A..B or A, not '\(text)'")
         }
+        guard last - first < 10_000_000 else {
+            Simulate.fail("--seeds takes at most ten million: use --search for more")
+        }
         return first...last
     }
 }

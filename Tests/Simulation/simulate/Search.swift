@@ -35,7 +35,7 @@ struct Search {
         }
     }
 
-    /// Returns the exit status, which is 1 if a failure is not known.
+    /// Returns the exit status, which is 1 if a failure in the record is not known.
     func run() throws -> Int32 {
         use_idle_priority()
         var record =
@@ -56,14 +56,15 @@ struct Search {
                 return new.isEmpty && deadline.map { .now < $0 } ?? true
             }
             seeds = seeds.drop { $0 <= last ?? .max }
-            for (job, symptom) in new { try reduce(job, to: symptom) }
+            for (job, symptom) in new { try reduce(job, to: symptom, until: deadline) }
         }
         for (symptom, failure) in record.failures.sorted(by: { $0.key < $1.key }) {
             Simulate.say("\(failure.seeds) × \(failure.isKnown ? "known: " : "")\(symptom)")
         }
         Simulate.say("\(record.seeds) seeds in \(String(format: "%.2f", record.processorHours)) processor hours so far")
         Simulate.say("\(passed) passed, \(failed) failed")
-        return failed == 0 ? 0 : 1
+        // An earlier search may have found one.
+        return record.failures.values.allSatisfy(\.isKnown) && failed == 0 ? 0 : 1
     }
 
     /// Saves the record. Returns the symptoms that are neither known nor in the record yet.
@@ -95,9 +96,11 @@ struct Search {
         return new
     }
 
-    private func reduce(_ job: Children.Job, to symptom: String) throws {
+    private func reduce(_ job: Children.Job, to symptom: String, until deadline: ContinuousClock.Instant?) throws {
         let file = directory.appending(path: "\(job.seed)-\(symptom.prefix { $0 != ":" }).plan")
-        try Data(worlds.reduced(job, to: symptom).utf8).write(to: file)
-        Simulate.say("seed \(job.seed) is reduced in \(file.path)")
+        // The whole plan comes first, in case the search is interrupted.
+        try Data(worlds.reduced(job, to: symptom, until: .now).utf8).write(to: file)
+        Simulate.say("reducing seed \(job.seed) in \(file.path)")
+        try Data(worlds.reduced(job, to: symptom, until: deadline).utf8).write(to: file)
     }
 }

@@ -47,6 +47,8 @@ struct WorldSeeds {
         let sources: [(String, Plan?)] = plans.isEmpty ? [("", nil)] : plans.map { ($0.file + ", ", $0.plan) }
         for (file, plan) in sources {
             var isProvoked = false
+            for line in plan?.ignoredLines ?? [] { Simulate.warn("\(file)this has no effect: \(line)") }
+            let starts = plan?.steps.count { if case .start = $0 { true } else { false } } ?? 0
             func add(_ ended: Children.Ended) {
                 let (seed, findings) = (ended.job.seed, ended.result.findings)
                 sum.addCounts(of: ended.result)
@@ -59,7 +61,9 @@ struct WorldSeeds {
                 }
                 for finding in findings where isKnown(finding) { knownCounts[finding.symptom, default: 0] += 1 }
                 if findings.contains(where: { $0.symptom == plan?.expected }) { isProvoked = true }
-                if findings.allSatisfy({ isKnown($0) || $0.symptom == plan?.expected }) {
+                for line in ended.result.failedStarts where plan != nil { Simulate.say("\(file)seed \(seed): \(line)") }
+                let hasNoMachine = starts > 0 && ended.result.failedStarts.count == starts
+                if !hasNoMachine, findings.allSatisfy({ isKnown($0) || $0.symptom == plan?.expected }) {
                     passed += 1
                 } else {
                     failed += 1
@@ -111,18 +115,20 @@ struct WorldSeeds {
         return 0
     }
 
-    /// The shortest plan with the same symptom, as text.
-    func reduced(_ job: Children.Job, to symptom: String) -> String {
+    /// The shortest plan with the same symptom, as text. At the deadline, it is the shortest so far.
+    func reduced(_ job: Children.Job, to symptom: String, until deadline: ContinuousClock.Instant? = nil) -> String {
+        var hasTime: Bool { deadline.map { .now < $0 } ?? true }
         func fails(_ ended: Children.Ended) -> Bool { ended.result.findings.contains { $0.symptom == symptom } }
         var plan = (job.plan ?? Plan()).reduced { candidates in
             var (index, isFound) = (-1, false)
-            children.run(candidates.map { .init(seed: job.seed, plan: $0) }) { ended in
+            children.run(hasTime ? candidates.map { .init(seed: job.seed, plan: $0) } : []) { ended in
                 (index, isFound) = (index + 1, fails(ended))
-                return !isFound
+                return !isFound && hasTime
             }
             return isFound ? index : nil
         }
         plan.expected = symptom
+        guard hasTime else { return "# It fails with seed \(job.seed), and is not fully reduced.\n\(plan)" }
         var seeds: [UInt64] = []
         children.runAll((1...6).map { .init(seed: $0, plan: plan) }, twice: false) {
             if fails($0) { seeds.append($0.job.seed) }

@@ -14,6 +14,8 @@ package struct Fault: TextRecord {
         case duplicateAddress = "duplicate-address"
         case pulledCable = "pulled-cable"
         case packetLoss = "packet-loss"
+        /// Packets from and to the host take 20 ms.
+        case slowLink = "slow-link"
         case powerLoss = "power-loss"
         /// The processes of the host do not run, but its kernel does.
         case stall
@@ -41,7 +43,7 @@ package struct Fault: TextRecord {
         package var isOfNetwork: Bool {
             [
                 .cut, .oneWayCut, .firewallRejects, .firewallResets, .wrongMTU, .duplicateAddress, .pulledCable,
-                .packetLoss,
+                .packetLoss, .slowLink,
             ]
             .contains(self)
         }

@@ -41,24 +41,34 @@ package struct Plan: Equatable, Sendable, CustomStringConvertible {
                 }
             } catch { throw PlanError("line \(number + 1): \(error)") }
         }
-        guard isValid else { throw PlanError("the world contradicts itself, or lacks a host that a step names") }
+        if let defect { throw PlanError(defect) }
     }
 
-    var isValid: Bool {
-        world.isValid
-            && steps.allSatisfy { step in
-                switch step {
-                case .fault(let fault):
-                    fault.hosts.allSatisfy((0..<world.hosts).contains) && min(fault.seconds, fault.connection) >= 0
-                case .start(let machine):
-                    (0..<world.gateways).contains(machine.gateway) && machine.connections > 0
-                        && machine.timeoutSeconds >= 0
-                case .load(let load): load.blocks > 0 && min(load.programs, load.pauseMilliseconds, load.seconds) >= 0
-                case .wait(let time), .interrupt(let time, _), .skip(let time): time >= 0
-                case .write(let write): min(write.block, write.withinMilliseconds) >= 0
-                case .run, .check, .stop: true
-                }
+    var isValid: Bool { defect == nil }
+
+    private var defect: String? {
+        world.defect
+            ?? steps.first { !$0.isValid(in: world) }.map {
+                "'\($0)' has a number that is out of range, or no such host"
             }
+    }
+
+    /// The lines that can have no effect. Drawn plans may have some.
+    package var ignoredLines: [String] {
+        guard world.hasImages else { return steps.map(\.description) }
+        var machines: Set<String> = []
+        let ignored = steps.filter { step in
+            switch step {
+            case .start(let machine): machines.insert(machine.name)
+            case .load(let load): return !machines.contains(load.machine)
+            case .stop(let name): return !machines.contains(name)
+            case .fault(let fault) where fault.kind == .lostFlow: return !machines.contains(fault.machine)
+            case .fault(let fault): return fault.kind.isOfGateway && fault.hosts.contains { $0 >= world.gateways }
+            case .run, .interrupt, .wait, .write, .check, .skip: break
+            }
+            return false
+        }
+        return world.wordsWithoutImages + ignored.map(\.description)
     }
 
     package var description: String {
@@ -82,6 +92,25 @@ extension Plan.Step: CustomStringConvertible {
         case ("skip", let time?): self = .skip(seconds: time)
         default: throw PlanError("'\(verb)' is no step, or lacks its argument")
         }
+    }
+
+    fileprivate func isValid(in world: World) -> Bool {
+        let numbers: [Int]
+        switch self {
+        case .fault(let fault):
+            guard fault.hosts.allSatisfy((0..<world.hosts).contains) else { return false }
+            numbers = [fault.seconds, fault.connection]
+        case .start(let machine):
+            guard (0..<world.gateways).contains(machine.gateway), machine.connections > 0 else { return false }
+            numbers = [machine.timeoutSeconds]
+        case .load(let load):
+            guard load.blocks > 0 else { return false }
+            numbers = [load.blocks, load.programs, load.pauseMilliseconds, load.seconds, load.span]
+        case .wait(let number), .interrupt(let number, _), .skip(let number), .check(let number, _): numbers = [number]
+        case .write(let write): numbers = [write.block, write.withinMilliseconds]
+        case .run, .stop: numbers = []
+        }
+        return numbers.allSatisfy((0...Int(Int32.max)).contains)
     }
 
     package var description: String {

@@ -16,9 +16,11 @@ package struct TextField<Record> {
     let get: (Record) -> String
     /// False if the text is not a valid value.
     let set: (inout Record, String) -> Bool
+    let cases: [String]
 
     init<Value: LosslessStringConvertible>(_ name: String, _ path: WritableKeyPath<Record, Value>) {
         self.name = name
+        cases = (Value.self as? any TextEnum.Type)?.names ?? []
         get = { $0[keyPath: path].description }
         set = { record, text in Value(text).map { record[keyPath: path] = $0 } != nil }
     }
@@ -33,7 +35,9 @@ extension TextRecord {
                 throw PlanError("there is no field '\(name)': give \(Self.fields.map(\.name).joined(separator: ", "))")
             }
             guard field.set(&self, String(word.dropFirst(name.count + 1))) else {
-                throw PlanError("'\(word)' has no valid value")
+                throw PlanError(
+                    "'\(word)' has no valid value"
+                        + (field.cases.isEmpty ? "" : ": give \(field.cases.joined(separator: ", "))"))
             }
         }
     }
@@ -54,6 +58,7 @@ package protocol TextEnum: RawRepresentable<String>, LosslessStringConvertible, 
 extension TextEnum {
     package init?(_ description: String) { self.init(rawValue: description) }
     package var description: String { rawValue }
+    static var names: [String] { allCases.map(\.rawValue) }
 }
 
 /// Words with spaces between them. Single quotes keep a word together, and cannot be part of one.

@@ -48,13 +48,30 @@ package struct World: TextRecord {
         ]
     }
 
-    /// False if the fields contradict each other.
-    var isValid: Bool {
-        (3...9).contains(hosts * osdsPerHost) && hosts >= 3 && (1...hosts).contains(gateways) && loops > 0
-            && (hasRooms ? hosts == 4 && monitors == 5 : (1...min(5, hasImages ? hosts : 5)).contains(monitors))
-            && (dataShards == 0) == (parityShards == 0) && dataShards + parityShards <= hosts
-            && (10...FormatLevel.newest.rawValue).contains(level) && socketKibibytes > 0
-            && (1...ClientLimits.requestsInFlight).contains(window)
+    /// The first rule that the fields break.
+    var defect: String? {
+        let rules: [(holds: Bool, text: String)] = [
+            (hosts >= 3 && osdsPerHost > 0 && osdsPerHost <= 9 / hosts, "at least 3 hosts, and at most 9 OSDs"),
+            (gateways > 0 && gateways <= hosts && loops > 0, "1 to \(hosts) gateways, each with a loop"),
+            (!hasRooms || hosts == 4 && monitors == 5, "4 hosts and 5 monitors for rooms"),
+            (
+                hasRooms || monitors > 0 && monitors <= min(5, hasImages ? hosts : 5),
+                "1 to 5 monitors, each on its own host"
+            ),
+            (
+                (dataShards == 0) == (parityShards == 0) && dataShards + parityShards <= hosts,
+                "k and m, with a host for each"
+            ),
+            ((10...FormatLevel.newest.rawValue).contains(level), "a level from 10 to \(FormatLevel.newest)"),
+            (socketKibibytes > 0 && diskMebibytes >= 16, "a socket buffer, and disks of at least 16 MiB"),
+            ((1...ClientLimits.requestsInFlight).contains(window), "a window of 1 to \(ClientLimits.requestsInFlight)"),
+        ]
+        return rules.first { !$0.holds }.map { "a world needs \($0.text)" }
+    }
+
+    /// The given fields that only a world without images has.
+    var wordsWithoutImages: [String] {
+        words.filter { ["k", "m", "compression", "full", "without"].contains($0.prefix { $0 != "=" }) }
     }
 
     package var options: SimulationOptions {

@@ -119,6 +119,8 @@ public final class SimulatedCluster {
     var mayHaveSingleCopy = false
     /// OSDs that could not continue, with their reasons. With honest disks, each is a failure.
     package internal(set) var stops: [String] = []
+    /// The log lines about OSDs that the monitors have taken for rolled back.
+    package internal(set) var rollbackVerdicts: [String] = []
 
     /// A cluster that has just started.
     public init(seed: UInt64, options: SimulationOptions = SimulationOptions()) throws {

@@ -89,7 +89,11 @@ final class SimulatedMonitor: MonitorProcess, NetworkProcess {
         isAlive = false
         messenger.kill()
     }
-    func logNotice(_ line: String) { cluster.trace("\(identity.entity): \(line)") }
+    func logNotice(_ line: String) {
+        cluster.trace("\(identity.entity): \(line)")
+        if line.hasSuffix("rolled back to an earlier state") { cluster.rollbackVerdicts.append(line) }
+    }
+
     func report(_ line: String) { logNotice(line) }
 
     // MARK: NetworkProcess

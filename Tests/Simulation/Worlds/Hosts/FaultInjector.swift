@@ -120,10 +120,11 @@ final class FaultInjector {
 
     private func quality(from: Entity, to: Entity) -> LinkQuality {
         let (from, to) = (site.host(of: from), site.host(of: to))
-        let isLossy =
-            from != to && networkFaults.contains { $0.kind == .packetLoss && ($0.host == from || $0.host == to) }
+        let kinds = networkFaults.filter { from != to && ($0.host == from || $0.host == to) }.map(\.kind)
         let isFar = site.world.hasRooms && from.map { $0 / 2 } != to.map { $0 / 2 }
-        return LinkQuality(delayMicroseconds: isFar ? 2000 : 0, lossPercent: isLossy ? 5 : 0)
+        return LinkQuality(
+            delayMicroseconds: kinds.contains(.slowLink) ? 20_000 : isFar ? 2000 : 0,
+            lossPercent: kinds.contains(.packetLoss) ? 5 : 0)
     }
 
     private func verdict(on packet: Packet) -> Packet.Verdict {

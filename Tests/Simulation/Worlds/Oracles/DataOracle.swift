@@ -53,12 +53,14 @@ final class DataOracle: RequestObserver {
         for (block, stamp) in zip(request.blocks, request.stamps(in: bytes)) {
             guard let allowed = machine.disk.history.check(stamp, in: block, readFrom: request.moment, to: moment)
             else { continue }
-            let (oracle, symptom) = diagnose(stamp, in: block, of: machine)
+            let (oracle, symptom) = diagnose(stamp, in: block, of: machine, readAt: request.startTime)
             run.report(oracle, symptom, "\(machine.name) has read \(stamp) from block \(block), not one of \(allowed)")
         }
     }
 
-    private func diagnose(_ stamp: UInt64, in block: Int, of machine: Machine) -> (Finding.Oracle, String) {
+    private func diagnose(_ stamp: UInt64, in block: Int, of machine: Machine, readAt time: UInt64) -> (
+        Finding.Oracle, String
+    ) {
         let disk = machine.disk
         if disk.wasRenamed, disk.image?.wasMigrated == true {
             return (.identity, "a renamed snapshot changes its content in a migration")
@@ -82,7 +84,12 @@ final class DataOracle: RequestObserver {
         if sources.contains(where: { $0.request.wasHandedOver && $0.request.wasOverlapped }) {
             return (.bytes, "a handover puts a change over a later one that overlaps it")
         }
-        if run.hasOccurred(.duplicateAddress) { return (.bytes, Self.staleRead) }
+        // That known failure must not hide a loss.
+        if !run.isEnding,
+            run.faults.periods(withEffectSince: time).contains(where: { $0.fault.kind == .duplicateAddress })
+        {
+            return (.bytes, Self.staleRead)
+        }
         if let write = sources.first(where: \.request.wasRepeated) {
             return (
                 .bytes, "a change that a machine with \(write.machine.spec.client) has repeated replaces a later one"

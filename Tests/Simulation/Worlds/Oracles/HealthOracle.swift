@@ -27,6 +27,9 @@ final class HealthOracle {
     /// Call this every second.
     func check() {
         let cluster = run.site.cluster
+        if let verdict = cluster.rollbackVerdicts.first {
+            run.report(.health, "it says that an OSD's machine was rolled back, although none was", verdict)
+        }
         if let host = run.soleFault?.fault.host {
             diskOperations.append(cluster.operations(ofDisk: run.site.osds(onHost: host).lowerBound))
         }
@@ -125,7 +128,8 @@ final class HealthOracle {
             .powerLoss,
             .stall, .hangingDisk, .deadOSD, .twoDeadOSDs, .deadGateway, .stalledGateway:
             return true
-        case .packetLoss, .fullDisk, .stoppedGateway, .handover, .machineOutage, .lostFlow, .brokenConnection:
+        case .packetLoss, .slowLink, .fullDisk, .stoppedGateway, .handover, .machineOutage, .lostFlow,
+            .brokenConnection:
             return false
         }
     }
