@@ -47,7 +47,21 @@ static int lock_code(struct dl_phdr_info *object, size_t size, void *unused) {
     return 0;
 }
 
-int nacre_memory_lock_code(void) { return dl_iterate_phdr(lock_code, NULL); }
+static int count_loads(struct dl_phdr_info *object, size_t size, void *count) {
+    (void)size;
+    *(unsigned long long *)count = object->dlpi_adds;
+    return 1;
+}
+
+int nacre_memory_lock_code(void) {
+    static unsigned long long locked_loads;
+    static int failure;
+    unsigned long long loads = 0;
+    dl_iterate_phdr(count_loads, &loads);
+    if (loads != locked_loads) failure = dl_iterate_phdr(lock_code, NULL);
+    locked_loads = loads;
+    return failure;
+}
 
 void nacre_memory_become_io_flusher(void) { prctl(PR_SET_IO_FLUSHER, 1, 0, 0, 0); }
 

@@ -164,12 +164,13 @@ package enum ProcessRunner {
         return max(1, Int(clamping: limit.rlim_cur) - 128)
     }
 
+    private static let servesDisks = DaemonCommandLine(CommandLine.arguments)?.servesDisks == true
+
     /// Startup needs several times as much memory as normal operation: an OSD reads its whole journal, and most of the
     /// startup code never runs again. So that code is dropped before the rest is locked.
     private static func settleMemory() {
         nacre_memory_give_back()
-        guard DaemonCommandLine(CommandLine.arguments)?.servesDisks == true else { return }
-        if let warning = MemoryProtection.complete() { DaemonLog.logger("memory").notice("\(warning)") }
+        if servesDisks, let warning = MemoryProtection.complete() { DaemonLog.logger("memory").notice("\(warning)") }
     }
 
     /// Returns unused memory to the system. A second peak follows the start, while PGs peer and count their objects.
@@ -177,7 +178,11 @@ package enum ProcessRunner {
         try? await Task.sleep(for: .seconds(5))
         nacre_memory_give_back()
         // The allocator would keep the peak of every recovery. The steps are small, because it holds a lock meanwhile.
-        while (try? await Task.sleep(for: .seconds(5))) != nil { nacre_memory_trim(4 << 20) }
+        while (try? await Task.sleep(for: .seconds(5))) != nil {
+            nacre_memory_trim(4 << 20)
+            // Libraries, such as those for compression, are loaded when they are first needed.
+            if servesDisks { nacre_memory_lock_code() }
+        }
     }
 }
 

@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+from harness.commands import Command
 from harness.disks import MIB
 from harness.guest import GuestSystem
 from harness.handover import Gateway, RawClient, renew
@@ -27,7 +28,9 @@ mount -t ext4 /dev/vda /store
 export PATH=/store:$PATH NACRE_MON=127.0.0.1 HOME=/store
 nacre up --data /store/data --osds 1 >/store/log 2>&1 &
 up=$!
-until grep -qx ready /store/log; do kill -0 $up; sleep 1; done
+trap 'cat /store/log' EXIT
+until grep -qsx ready /store/log; do kill -0 $up; sleep 1; done
+nacre osd pool set rbd size 1 --yes-i-really-mean-it
 hold() { awk -v bytes=$(($1 << 20)) 'BEGIN { text = sprintf("%" bytes "s", ""); system("exec sleep 9999") }' & }
 available() { awk '/MemAvailable/ { print int($2 / 1024) }' /proc/meminfo; }
 for system in ext4 xfs; do
@@ -71,7 +74,9 @@ def peak_of_handover(gateway):
             with contextlib.suppress(OSError):
                 lists = Path(f"/proc/{process}/task").glob("*/children")
                 children = [child for each in lists for child in each.read_text().split()]
-                peak = max(peak, sum(memory(each) for each in (process, *children)))
+                # Until it executes the program, a child shares the memory of its parent.
+                keepers = [each for each in children if "keep-connections" in Path(f"/proc/{each}/cmdline").read_text()]
+                peak = max(peak, sum(memory(each) for each in (process, *keepers)))
         restart.result()
     return peak
 
@@ -116,12 +121,13 @@ def test_waiting_writes_stay_within_the_limit_through_handovers(own_cluster, wor
 
 @pytest.mark.soak("nbd-client")
 @pytest.mark.timeout(1800)
-def test_host_that_is_short_of_memory_finishes_its_writes(workspace, run):
-    system, store = GuestSystem(workspace), workspace / "store"
+def test_host_that_is_short_of_memory_finishes_its_writes(workspace):
+    run, system, store = Command(workspace), GuestSystem(workspace), workspace / "store"
     run("strip", "-o", workspace / "nacre", NACRE)
     for program in workspace / "nacre", "/sbin/mkfs.xfs":
         system.add_program(program)
-    system.add_library("libssl.so.3")
+    for library in "libssl.so.3", "librocksdb.so.7.8":
+        system.add_library(library)
     store.mkdir()
     (system.files / "usr/bin/nacre").rename(store / "nacre")
     run("mkfs.ext4", "-q", "-d", store, "store.img", "4G")

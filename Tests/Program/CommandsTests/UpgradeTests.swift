@@ -234,6 +234,7 @@ private final class FakeHost: HostServices, CommandTransport {
         #expect(call("nacre backup create vms --to nas") == nil)
         #expect(call("/usr/bin/nacre up --data /var/lib/nacre --nbd-listen none")?.kind == .host)
         #expect(call("nacre osd run --mon a --data=osd.1")?.directory == "osd.1")
+        #expect(call("nacre up")?.directory == "/var/lib/nacre" && call("nacre up")?.servesDisks == true)
         #expect(call("nacre mon --data DIR")?.name == "a")
         #expect(call("nacre mon --name onyx --data DIR")?.name == "onyx")
         #expect(call("nacre nbd")?.kind == .gateway)

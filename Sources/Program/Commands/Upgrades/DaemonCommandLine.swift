@@ -37,7 +37,7 @@ package struct DaemonCommandLine: Hashable, Sendable {
         switch arguments[1] {
         case "nbd", "s3", "backup", "mirror": kind = .gateway
         case "up", "mon", "osd":
-            guard let directory = value(of: "--data"),
+            guard let directory = value(of: "--data") ?? (arguments[1] == "up" ? HostUnits.directory : nil),
                 options.allSatisfy({ !["--setup", "--prepare", "--start-services"].contains($0) })
             else { return nil }
             self.directory = directory
