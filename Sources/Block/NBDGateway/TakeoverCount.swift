@@ -9,7 +9,7 @@ package struct TakeoverCount {
 
     /// The most recent ones, oldest first.
     private var times: [NIODeadline] = []
-    private var image = ""
+    private var imageID = ""
 
     package init() {}
 
@@ -18,8 +18,8 @@ package struct TakeoverCount {
     }
 
     /// True if this takeover reveals the competition. A migration gives the image another id, and needs a new takeover.
-    package mutating func record(of image: String, at now: NIODeadline) -> Bool {
-        if image != self.image { (self.image, times) = (image, []) }
+    package mutating func record(of imageID: String, at now: NIODeadline) -> Bool {
+        if imageID != self.imageID { (self.imageID, times) = (imageID, []) }
         let wasCompeting = isCompeting(at: now)
         times = times.suffix(Self.suspicious - 1) + [now]
         return !wasCompeting && isCompeting(at: now)

@@ -169,7 +169,10 @@ def test_interrupted_rollback(own_cluster, workspace):
     for text in (
         *(cluster.rbd(each, "kept") for each in ("info", "status")),
         cluster.rbd.error("migration", "prepare", "kept", "moved"),
-        *(cluster.rbd.error("snap", *each) for each in (("create", "kept@new"), ("rm", "kept@good"), ("purge", "kept"))),
+        *(
+            cluster.rbd.error("snap", *each)
+            for each in (("create", "kept@new"), ("rm", "kept@good"), ("purge", "kept"))
+        ),
     ):
         assert "rbd snap rollback rbd/kept@good" in text
     advice = Advice(nacre, "ROLLBACK_INTERRUPTED", timeout=180)

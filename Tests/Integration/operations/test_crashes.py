@@ -38,7 +38,9 @@ def test_killed_daemon_is_in_the_log_once(own_cluster):
     cluster = own_cluster(encrypted=True)
 
     def killed():
-        return sorted(re.findall(r"(\S+) on \S+ \(process \d+\) ended without a shutdown", cluster.nacre("log", "last", 500)))
+        return sorted(
+            re.findall(r"(\S+) on \S+ \(process \d+\) ended without a shutdown", cluster.nacre("log", "last", 500))
+        )
 
     cluster.daemons["osd.0"].stop()
     crash(cluster, "osd.1")

@@ -71,13 +71,10 @@ extension PlacementGroup {
             guard loadIfNeeded(.extents(version, offset: 0, length: size), for: request, client) else { return false }
         }
         // A full PG accepts only writes over existing data.
-        for case .write(let offset, let data) in request.steps where !hasSpace {
-            guard loadIfNeeded(.extents(version, offset: offset, length: UInt64(data.count)), for: request, client)
-            else {
-                return false
+        return hasSpace
+            || request.steps.lazy.flatMap(\.rewrittenRanges).allSatisfy {
+                loadIfNeeded(.extents(version, offset: $0.lowerBound, length: UInt64($0.count)), for: request, client)
             }
-        }
-        return true
     }
 
     /// Returns true if the changes of a request that has read data can be applied from memory. Otherwise the request
@@ -125,6 +122,21 @@ extension PlacementGroup {
         while let (from, message) = backlog.first, loadIfNeeded(for: message) {
             backlog.removeFirst()
             handle(message, from: from)
+        }
+    }
+}
+
+extension ObjectOperation {
+    /// The range of a write, or the partial blocks of a discard.
+    var rewrittenRanges: [Range<UInt64>] {
+        let size = PGLimits.blockSize
+        switch self {
+        case .write(let offset, let data) where offset <= Int64.max: return [offset..<offset + UInt64(data.count)]
+        case .zero(let offset, let length):
+            return [offset, offset &+ length].filter { $0 % size != 0 && $0 <= Int64.max }.map {
+                $0 / size * size..<($0 / size + 1) * size
+            }
+        default: return []
         }
     }
 }

@@ -210,8 +210,8 @@ extension PlacementGroup {
         return .done(.empty)
     }
 
-    /// True if the step needs no new space here: it overwrites or discards data that no snapshot shares, or creates an object that
-    /// exists. A member whose copy is allocated differently may still refuse it.
+    /// True if the step needs no new space here: it overwrites or discards data that no snapshot shares, or creates
+    /// an object that exists. A member whose copy is allocated differently may still refuse it.
     private func isInPlaceOverwrite(_ step: ObjectOperation, in execution: Execution) -> Bool {
         let draft = execution.draft
         if case .create = step { return draft.exists }
@@ -220,12 +220,11 @@ extension PlacementGroup {
         case .write(let offset, let data): range = offset..<offset + UInt64(data.count)
         case .writeSame(let offset, let length, _): range = offset..<offset + length
         case .writeFull(let data) where store.size(in: draft) == UInt64(data.count): range = 0..<UInt64(data.count)
-        case .zero(let offset, let length):
+        case .zero(_, let length):
             guard store.layoutSummary(of: draft.object) == nil, length > 0 else { return false }
             // Only its partial blocks are written again, unless they are holes.
-            let size = PGLimits.blockSize
-            return [offset, offset + length].filter { $0 % size != 0 }.map { $0 / size * size }.allSatisfy { start in
-                let stored = store.extents(of: draft.object, offset: start, length: size)
+            return step.rewrittenRanges.allSatisfy { block in
+                let stored = store.extents(of: draft.object, offset: block.lowerBound, length: UInt64(block.count))
                 return draft.keepsBlocks && stored.allSatisfy { isInPlaceOverwrite(of: $0, in: execution) }
             }
         default: return false
