@@ -97,6 +97,8 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     case rollbackIndex = "the index of rollbacks"
     /// The record of a session on a shared image names the connection of its device.
     case sharedDeviceSessions = "fencing a device on a shared image"
+    /// Heartbeats are padded, clients report the OSDs that they cannot reach, and the map has `OSDRecord.isAvoided`.
+    case brokenLinks = "the handling of broken links"
 
     /// The level that introduces the feature.
     package var level: FormatLevel { FormatLevel(rawValue: levelNumber) }
@@ -122,7 +124,7 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
             .restoredSubvolumes, .subvolumeGroupQuotas, .subvolumeKeys, .slowOSDs, .deadHostDetection,
             .stretchMode, .parentCache, .compression, .dashboard, .webhook:
             11
-        case .attachmentOptions, .rollbackIndex, .sharedDeviceSessions: 12
+        case .attachmentOptions, .rollbackIndex, .sharedDeviceSessions, .brokenLinks: 12
         }
     }
 }

@@ -3,6 +3,8 @@ import Wire
 
 /// The limits of images.
 public enum ImageLimits {
+    /// For how long a session counts as unfit after an OSD has refused its key.
+    static let keyRefusalNanoseconds: UInt64 = 15_000_000_000
     /// The maximum length of an image name in bytes.
     public static let nameBytes = FormatLimits.nameBytes
     /// The maximum length of a snapshot name in bytes.

@@ -1,4 +1,5 @@
 import Glibc
+import NBD
 import NIOCore
 import RADOS
 import RBD
@@ -10,8 +11,10 @@ import Wire
 /// The settings are read when the image is opened, whenever a notification says that its header has changed, and at
 /// intervals in case a notification was lost.
 final class ExportLimits: @unchecked Sendable {
+    typealias Request = (reply: PendingReply, start: (_ now: UInt64) -> Void)
+
     /// Nil while there are no limits. Requests then bypass this object.
-    private(set) var gate: RateGate<(UInt64) -> Void>?
+    private(set) var gate: RateGate<Request>?
     private var limits: RateLimits?
     private let loop: any EventLoop
     /// The open sessions of the image. The settings are read through the latest.
@@ -84,18 +87,23 @@ final class ExportLimits: @unchecked Sendable {
     }
 
     /// Calls `body` as soon as the limits allow, with the nanoseconds that it has waited.
-    func throttle(isRead: Bool, length: UInt64, _ body: @escaping (UInt64) -> Void) {
+    func throttle(isRead: Bool, length: UInt64, for reply: PendingReply, _ body: @escaping (UInt64) -> Void) {
         let arrived = Self.now
-        guard gate?.admit({ body($0 - arrived) }, isRead: isRead, length: length, now: arrived) == false else {
+        guard gate?.admit((reply, { body($0 - arrived) }), isRead: isRead, length: length, now: arrived) == false else {
             return body(0)
         }
         scheduleTimer()
     }
 
+    /// Fails the waiting requests whose client has gone.
+    func cancelAbandonedRequests() {
+        for request in gate?.remove(where: { !$0.reply.isAwaited }) ?? [] { request.reply.fail(.inputOutput) }
+    }
+
     /// The next request that may proceed, and the current time.
     private func takeAdmittedRequest() -> (body: (UInt64) -> Void, now: UInt64)? {
         let now = Self.now
-        return gate?.next(now: now).map { ($0, now) }
+        return gate?.next(now: now).map { ($0.start, now) }
     }
 
     private func admitWaiting() {

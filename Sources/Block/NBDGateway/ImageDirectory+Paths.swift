@@ -9,9 +9,11 @@ extension ImageDirectory {
     /// Paths leave this many of the header's watches to commands. Read-only paths leave as many again to writers.
     private static let reservedWatches = 16
 
-    /// Opens an image, or a snapshot of it, for a new NVMe controller. The image must still have this id.
+    /// Opens an image, or a snapshot of it, for a new NVMe controller. The image must still have this id. A preferred path
+    /// begins as the optimized one, unless another path writes.
     package func openPath(
-        to spec: ImageSpec, id: String, attachment: UInt64, hostID: UniqueID, for peer: String
+        to spec: ImageSpec, id: String, attachment: UInt64, hostID: UniqueID, for peer: String,
+        isPreferred: Bool = false
     ) async throws(OpenFailure) -> ImagePath {
         guard !gateway.isStopping else { throw OpenFailure(.shutdown, "the server is stopping") }
         do {
@@ -21,7 +23,7 @@ extension ImageDirectory {
                 throw FoundImage.renameInProgressError(spec)
             }
             for _ in 0..<ImageLimits.attempts {
-                if let path = try await openPath(to: found, attachment, hostID, for: peer) { return path }
+                if let path = try await openPath(to: found, attachment, hostID, for: peer, isPreferred) { return path }
             }
             throw OpenFailure(.unavailable, "'\(spec)' has no free controller id: try again")
         } catch {
@@ -32,7 +34,9 @@ extension ImageDirectory {
     }
 
     /// Nil if the controller id is in use.
-    private func openPath(to found: FoundImage, _ attachment: UInt64, _ hostID: UniqueID, for peer: String) async throws
+    private func openPath(
+        to found: FoundImage, _ attachment: UInt64, _ hostID: UniqueID, for peer: String, _ isPreferred: Bool
+    ) async throws
         -> ImagePath?
     {
         let key = await key(of: found, for: peer, isWritable: !found.isReadOnly && found.snapshot == nil)
@@ -52,7 +56,9 @@ extension ImageDirectory {
                 await prepare(export, for: peer, found)
                 return try await image.loop.submit {
                     guard image.isAttached else { throw OpenFailure(.refused, "attachment \(attachment) was removed") }
-                    return ImagePath(export, link, controllerID: id, hostID: hostID)
+                    let isInUse = others.contains { $0.cookie == image.knownOwner }
+                    return ImagePath(
+                        export, link, controllerID: id, hostID: hostID, isPreferred: isPreferred && !isInUse)
                 }.get()
             }
         } catch {

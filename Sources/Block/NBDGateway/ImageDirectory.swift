@@ -193,7 +193,7 @@ public final class ImageDirectory: ExportDirectory {
     public func close(_ export: ImageExport) async {
         // Keep a blocklisted export, so that it continues to refuse its clients. They may reconnect with stale caches
         // after other clients have changed the image.
-        guard await !export.image.isShutOut() else { return }
+        if await export.image.isShutOut(), await !export.hasOutlastedBlockedAddress() { return }
         await disks.release(export, export.key)
     }
 

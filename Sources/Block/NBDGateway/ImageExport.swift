@@ -3,6 +3,7 @@ import NIOCore
 import Protocol
 import RADOS
 import RBD
+import Synchronization
 import Wire
 
 /// An RBD image as an NBD export, shared by the connections of one `Writer`. Confined to the event loop on which the image
@@ -10,8 +11,8 @@ import Wire
 ///
 /// The image provides what NBD requires of an export:
 /// - Order: overlapping requests, from any connection, are executed in the order of their calls, because requests on
-///   one object are. Requests of a failed connection continue, and a client's repetitions on another connection come
-///   after them.
+///   one object are. Changes of a failed connection that were sent continue, and a client's repetitions on another
+///   connection come after them.
 /// - Durability: an answered change is replicated and durable. So a flush has nothing to wait for, FUA costs nothing,
 ///   and several connections (or gateways) see the same disk.
 public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
@@ -43,6 +44,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     private(set) var takeovers = TakeoverCount()
     /// Drops dead clients once another writer has the image.
     private var sweep: RepeatedTask?
+    private let isUnblocked = Atomic(false)
     private let gateway: GatewayContext
     private let use: LoopActivity
     private let closed: @Sendable () async -> Void
@@ -168,7 +170,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
 
     public func read(offset: UInt64, length: Int, reply: PendingReply) {
         guard limits.gate == nil else {
-            return limits.throttle(isRead: true, length: UInt64(length)) { [image] waited in
+            return limits.throttle(isRead: true, length: UInt64(length), for: reply) { [image] waited in
                 image.late(by: waited) { image.read(offset: offset, length: length, reply: .read(reply)) }
             }
         }
@@ -194,7 +196,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
         if let waiting, limits.gate == nil {
             return waiting.begin(request, on: offset..<offset + length, reply, submit)
         }
-        limits.throttle(isRead: false, length: bytes) { [image, waiting] waited in
+        limits.throttle(isRead: false, length: bytes, for: reply) { [image, waiting] waited in
             guard reply.isAwaited else { return reply.fail(.inputOutput) }
             image.late(by: waited) {
                 waiting?.begin(request, on: offset..<offset + length, reply, submit) ?? submit(.change(reply))
@@ -266,6 +268,11 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
 
     public func connectionLost(_ connection: ConnectionID, hasAsked: Bool) {
         connections.connectionLost(hasAsked: hasAsked)
+        // The connection may have ended while it handled a reply.
+        image.loop.execute { [self] in
+            limits.cancelAbandonedRequests()
+            image.cancelAbandonedRequests()
+        }
     }
 
     /// Another writer has the image, or nobody may write.
@@ -274,7 +281,20 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
             sweep
             ?? image.loop.scheduleRepeatedTask(initialDelay: .zero, delay: Self.sweepInterval) { [weak self] _ in
                 _ = self?.respond(.dropDead)
+                self?.disconnectIfUnblocked()
             }
+    }
+
+    /// Lets the clients reconnect to a new session, once the gateway's address has left the blocklist.
+    private func disconnectIfUnblocked() {
+        guard image.isBlocklisted, !connections.all.isEmpty else { return }
+        Task { if await hasOutlastedBlockedAddress() { image.loop.execute { self.disconnectAll() } } }
+    }
+
+    /// This stays true when the next session fences this one.
+    func hasOutlastedBlockedAddress() async -> Bool {
+        if await image.hasOutlastedBlockedAddress() { isUnblocked.store(true, ordering: .relaxed) }
+        return isUnblocked.load(ordering: .relaxed)
     }
 
     private func respond(_ request: ClientRequest) -> ServedClients {
@@ -307,7 +327,8 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     }
 
     package func isGone() async -> Bool {
-        (try? await image.loop.submit { [image] in image.isRemoved || image.isDisplaced }.get()) ?? false
+        if await hasOutlastedBlockedAddress() { return true }
+        return (try? await image.loop.submit { [image] in image.isRemoved || image.isDisplaced }.get()) ?? false
     }
 
     package func close() async {

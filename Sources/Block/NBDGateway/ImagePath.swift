@@ -8,7 +8,10 @@ import Wire
 package final class ImagePath: ExportPath, @unchecked Sendable {
     /// Readable from any thread.
     package let controllerID: UInt16
-    package private(set) var state = PathState.nonOptimized
+    /// True while the host should send its requests here.
+    private var isChosen: Bool
+    /// The owner when the path was opened as the preferred one. It stays preferred until the image has another.
+    private var ownerWhilePreferred: UInt64??
     package private(set) var size: UInt64
     private let export: ImageExport
     private let link: PathLink
@@ -16,15 +19,23 @@ package final class ImagePath: ExportPath, @unchecked Sendable {
     private var isAttached: Bool
 
     /// Call this on the image's event loop.
-    init(_ export: ImageExport, _ link: PathLink, controllerID: UInt16, hostID: UniqueID) {
+    init(_ export: ImageExport, _ link: PathLink, controllerID: UInt16, hostID: UniqueID, isPreferred: Bool) {
+        (isChosen, ownerWhilePreferred) = (isPreferred, isPreferred ? .some(export.image.knownOwner) : nil)
         (self.export, self.link, self.controllerID, self.hostID) = (export, link, controllerID, hostID)
         (size, isAttached) = (export.size, export.image.isAttached)
         export.image.onStateChange = { [weak self] in self?.update() }
     }
 
+    package var state: PathState { export.image.isUnfitToServe ? .inaccessible : isChosen ? .optimized : .nonOptimized }
+    /// The name of its image, from any thread.
+    package var spec: ImageSpec { export.spec }
+
     package func attach(_ controller: any PathController) {
         // The host reads the state before it confirms, and should then send its other writes here too.
-        link.connect(to: controller, on: export.image.loop) { [weak self] in self?.state = .optimized }
+        link.connect(to: controller, on: export.image.loop) { [weak self] in
+            self?.isChosen = true
+            self?.ownerWhilePreferred = nil
+        }
         link.onConfirmation = { [weak export] in export?.pathTookOver() }
         export.image.loop.execute { self.update() }
     }
@@ -44,8 +55,9 @@ package final class ImagePath: ExportPath, @unchecked Sendable {
             size = image.size
             link.controller?.sizeDidChange()
         }
-        if state == .optimized, !image.isTakingOrOwning {
-            state = .nonOptimized
+        if image.knownOwner != nil, ownerWhilePreferred != image.knownOwner { ownerWhilePreferred = nil }
+        if isChosen, ownerWhilePreferred == nil, !image.isTakingOrOwning {
+            isChosen = false
             link.controller?.stateDidChange()
         }
     }

@@ -54,6 +54,9 @@ final class LoopActivity: @unchecked Sendable {
         incidents(\.image.lacksAccess).map {
             "\($0.text) is cut off from \($0.image), which the gateway's key no longer allows"
         }
+            + incidents { $0.image.isBlocklisted && !$0.image.isDisplaced }.map {
+                "\($0.text) is cut off from \($0.image), whose session was blocklisted: stop it, and restart the gateway"
+            }
     }
 
     var competingPaths: [String] {

@@ -13,7 +13,8 @@ extension OwnershipEvent {
                 + "here fail until it is closed there, or its lock is broken with 'nacre rbd lock rm'"
         case .shutOut:
             "\(spec) was blocklisted by an administrator, or was taken over, rolled back or moved while this "
-                + "gateway was unresponsive: all I/O to it fails here until the gateway is restarted"
+                + "gateway was unresponsive: all I/O to it fails here until the gateway is restarted. If only "
+                + "its address was blocked, it recovers by itself"
         case .barred(let why):
             "\(spec) was moved to a pool or namespace that this gateway cannot access, and is no longer "
                 + "exported here: \(why). Give the gateway's key access, then reconnect the clients"

@@ -37,6 +37,8 @@ public struct OSDRecord: Hashable, Sendable {
     public var machine: String?
     /// Nil for an OSD in normal service.
     package var slowStage: SlowStage?
+    /// True while some clients cannot reach the OSD, so that others should be primary.
+    package var isAvoided = false
 
     /// A reweight of 1.
     public static let fullReweight: UInt32 = 0x10000
@@ -73,12 +75,18 @@ public struct OSDRecord: Hashable, Sendable {
     /// True if the OSD is up in a new incarnation, and all earlier ones are known to have ended.
     public var isRestarted: Bool { isUp && downAt != .none && deadAt == downAt }
 
-    /// Marks an incarnation of the OSD's daemon up. A new incarnation proves that the last one has ended, since only
-    /// one process at a time can open the disk. The same incarnation proves that it has not ended.
+    /// True if the start of this incarnation proves that the recorded one has ended.
+    package func isSucceeded(by incarnation: UInt64, at endpoint: Endpoint) -> Bool {
+        incarnation != self.incarnation && endpoint.host == self.endpoint?.host
+            && OSDIncarnationNumber.shareLock(incarnation, self.incarnation)
+    }
+
+    /// Marks an incarnation of the OSD's daemon up. The same incarnation proves that it has not ended.
     public mutating func markUp(
         in epoch: Epoch, incarnation: UInt64, endpoint: Endpoint, clusterEndpoint: Endpoint? = nil
     ) {
-        deadAt = incarnation == self.incarnation ? .none : downAt
+        if incarnation == self.incarnation { deadAt = .none }
+        if isSucceeded(by: incarnation, at: endpoint) { deadAt = downAt }
         isUp = true
         upFrom = epoch
         self.incarnation = incarnation
@@ -98,16 +106,17 @@ public struct OSDRecord: Hashable, Sendable {
     package func isSetAside(incarnation: UInt64) -> Bool { slowStage == .setAside && incarnation == self.incarnation }
 
     /// The primary affinity that placement uses. `primaryAffinity` keeps the administrator's value.
-    package var effectiveAffinity: UInt32 { slowStage == nil ? primaryAffinity : 0 }
+    package var effectiveAffinity: UInt32 { slowStage == nil && !isAvoided ? primaryAffinity : 0 }
 
     /// True if the OSD's primary affinity is below 1.
     var hasReducedAffinity: Bool { effectiveAffinity < Self.fullAffinity }
 
     /// Version 2 appends the primary affinity; version 3 proof of death, loss, and who marked the OSD out; version 4
     /// the reweight that is kept meanwhile, which was 1 before; version 5 the machine; version 6 the cluster address;
-    /// version 7 when the disk was rolled back; version 8 the stage of a slow OSD.
+    /// version 7 when the disk was rolled back; version 8 the stage of a slow OSD; version 9 is that of an
+    /// avoided OSD, with 0 for no stage.
     public init(from reader: inout ByteReader) throws(WireError) {
-        self = try reader.versioned("OSD record", supported: 8) { r, version throws(WireError) in
+        self = try reader.versioned("OSD record", supported: 9) { r, version throws(WireError) in
             var record = OSDRecord(uuid: try UniqueID(from: &r))
             record.incarnation = try r.readU64()
             record.endpoint = try r.readOptional { r throws(WireError) in try Endpoint(from: &r) }
@@ -132,8 +141,11 @@ public struct OSDRecord: Hashable, Sendable {
                 record.setBackAt = Epoch(try r.readU32())
             }
             if version >= 8 {
-                guard let stage = SlowStage(rawValue: try r.readU8()) else { throw WireError("an unknown slow stage") }
-                record.slowStage = stage
+                let code = try r.readU8()
+                (record.slowStage, record.isAvoided) = (SlowStage(rawValue: code), version >= 9)
+                guard record.slowStage != nil || code == 0 && record.isAvoided else {
+                    throw WireError("an unknown slow stage")
+                }
             }
             guard max(record.reweight, record.keptReweight ?? 0) <= Self.fullReweight else {
                 throw WireError("reweight \(record.reweight) or \(record.keptReweight ?? 0) above 1")
@@ -150,13 +162,12 @@ public struct OSDRecord: Hashable, Sendable {
     /// checksums of whole maps. Readers of version 4 can ignore the machine, and reach peers at the address for
     /// clients.
     public func encode(into writer: inout ByteWriter) {
-        let hasAllFields = setBackAt != .none || slowStage != nil
+        let hasAllFields = setBackAt != .none || slowStage != nil || isAvoided
         let isLong = machine != nil || clusterEndpoint != nil || hasAllFields
         let kept = keptReweight == Self.fullReweight && !isLong ? nil : keptReweight
-        let version: UInt8 =
-            slowStage != nil
-            ? 8 : hasAllFields ? 7 : clusterEndpoint != nil ? 6 : machine != nil ? 5 : kept != nil ? 4 : 3
-        writer.versioned(version, compatible: version == 8 ? 8 : min(version, 4)) { w in
+        let earlier: UInt8 = hasAllFields ? 7 : clusterEndpoint != nil ? 6 : machine != nil ? 5 : kept != nil ? 4 : 3
+        let version = isAvoided ? 9 : slowStage != nil ? 8 : earlier
+        writer.versioned(version, compatible: version >= 8 ? version : min(version, 4)) { w in
             uuid.encode(into: &w)
             w.writeU64(incarnation)
             w.writeOptional(endpoint) { $1.encode(into: &$0) }
@@ -173,7 +184,7 @@ public struct OSDRecord: Hashable, Sendable {
             if isLong { w.writeString(machine ?? "") }
             (clusterEndpoint ?? (hasAllFields ? endpoint : nil))?.encode(into: &w)
             if hasAllFields { w.writeU32(setBackAt.rawValue) }
-            if let slowStage { w.writeU8(slowStage.rawValue) }
+            if version >= 8 { w.writeU8(slowStage?.rawValue ?? 0) }
         }
     }
 }

@@ -8,6 +8,8 @@ public enum Errno {
     public static let notExecutable: Int32 = 8
     /// EBADF: the id belongs to something else.
     public static let badDescriptor: Int32 = 9
+    /// The client has withdrawn the request.
+    package static let interrupted: Int32 = 4
     /// The data could not be read or stored.
     public static let inputOutput: Int32 = 5
     /// Too many requests are waiting.

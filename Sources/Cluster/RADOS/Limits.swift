@@ -6,16 +6,16 @@ public enum ClientLimits {
     package static func randomNumber() -> UInt64 { UInt64.random(in: 1..<1 << 53) }
     /// The maximum size in bytes of a namespace's name. This leaves room for a separator and the longest image name.
     public static let namespaceBytes = 240
-    /// The maximum number of a pool's requests that are in flight or wait for a primary; fewer while other pools are
+    /// The maximum number of a PG's requests that are in flight or wait for a primary; fewer while other PGs are
     /// busy. Further requests are queued. If the replies are lost, all of these are resent, and a PG must still
     /// remember each one that it has executed.
     public static let requestsInFlight = 2048
     /// Urgent requests allowed in addition to a full window, a few for each open image; one more fails with EAGAIN.
     public static let urgentRequests = 512
-    /// The maximum bytes that a pool's requests in flight write or read; all pools together stay below twice this. A
-    /// pool's only request is sent whatever its size.
+    /// The maximum bytes that a PG's requests in flight write or read; all PGs together stay below twice this. A
+    /// PG's only request is sent whatever its size.
     public static let bytesInFlight = 256 << 20
-    /// The maximum number of queued requests on a pool; one more fails with EAGAIN. The NBD server's own limits are far
+    /// The maximum number of queued requests on a PG; one more fails with EAGAIN. The NBD server's own limits are far
     /// below.
     public static let requestsWaiting = 1 << 18
     /// The maximum number of requests of one administrative call (a removal, a listing) that are in flight at a time.

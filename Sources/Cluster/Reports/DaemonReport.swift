@@ -37,6 +37,22 @@ package struct DaemonReport: Report, Hashable, Sendable {
         }
     }
 
+    /// An NVMe controller.
+    package struct Path: Codable, Hashable, Sendable {
+        package static let limit = 4096
+
+        /// The namespace, as in `NVMeDisk`, and its host.
+        package var uuid: String
+        package var host: String
+        package var image: String
+        /// `optimized`, `non-optimized` or `inaccessible`.
+        package var state: String
+
+        package init(uuid: String, host: String, image: String, state: String) {
+            (self.uuid, self.host, self.image, self.state) = (uuid, host, image, state)
+        }
+    }
+
     /// `nbd`, `s3`, `mds`, `backup` or `mirror`.
     package var kind: String
     package var name: String
@@ -51,6 +67,7 @@ package struct DaemonReport: Report, Hashable, Sendable {
     /// A line for each NVMe path that keeps taking its image back, and for each rollback that no command continues.
     package var competingPaths: [String]?
     package var interruptedRollbacks: [String]?
+    package var paths: [Path]?
     /// True for the last report of a daemon that shuts down.
     package var isLeaving: Bool?
 

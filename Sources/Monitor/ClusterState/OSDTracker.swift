@@ -27,6 +27,7 @@ package struct OSDTracker {
 
     package private(set) var reports: [OSDID: Report] = [:]
     package var slowOSDs = SlowOSDDetector()
+    package var links = LinkTable()
     /// Since when the OSDs that are still in have been down.
     package private(set) var downSince: [OSDID: UInt64] = [:]
     /// OSDs that were up when this monitor began to lead, and have not reported all their PGs since. They continue
@@ -104,6 +105,7 @@ package struct OSDTracker {
     /// Forgets the reports of these OSDs if their incarnation has ended.
     package mutating func handleMapChange(_ changed: [OSDID], from before: OSDMap, to after: OSDMap) {
         slowOSDs.handleMapChange(changed, to: after)
+        links.handleMapChange(changed, from: before, to: after)
         for id in changed where before.incarnation(of: id) != after.incarnation(of: id) {
             reports[id] = nil
             awaited.remove(id)

@@ -32,6 +32,9 @@ package struct DaemonTracker {
         kept.invalidRules = report.invalidRules?.prefix(Self.listLimit).map(wholeLine)
         kept.competingPaths = report.competingPaths?.prefix(Self.listLimit).map(wholeLine)
         kept.interruptedRollbacks = report.interruptedRollbacks?.prefix(Self.listLimit).map(wholeLine)
+        kept.paths = report.paths?.prefix(DaemonReport.Path.limit).map {
+            .init(uuid: Text.short($0.uuid), host: line($0.host), image: line($0.image), state: Text.short($0.state))
+        }
         seen[key] = (kept, now)
     }
 

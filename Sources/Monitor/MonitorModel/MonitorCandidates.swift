@@ -3,7 +3,8 @@ import Wire
 
 /// Monitors of joined hosts get a vote automatically. The number of voters grows to three, and then to five, as soon as
 /// there are enough monitors. It is never two or four, because those tolerate no more failures than one or three. Each
-/// monitor gets a vote automatically only once, so a monitor that an administrator has removed stays out.
+/// monitor gets a vote automatically only once, so a monitor that an administrator has removed stays out. A
+/// waiting monitor takes the vote of one whose host was marked out.
 ///
 /// The map has the addresses of the voting monitors. A monitor that has moved announces its new address to the monitors
 /// that know its key.
@@ -64,6 +65,9 @@ extension ClusterView {
             // loss of its disk, or the old monitor cannot come back because this one has its address.
             if !deciding[index].isReady { deciding[index] = new }
         }
+        for index in deciding.indices where !waiting.isEmpty && isLost(deciding[index]) {
+            deciding[index] = waiting.removeFirst()
+        }
         if deciding.count != Self.maxAutomaticMonitors, let votes = StretchVotes(self) {
             deciding = votes.nextVoters(deciding, waiting: waiting)
         } else if let count = [Self.maxAutomaticMonitors, 3].first(where: { $0 <= deciding.count + waiting.count }),
@@ -81,6 +85,15 @@ extension ClusterView {
             deciding.count(where: \.isReady) * 2 > deciding.count
         else { return nil }
         return monitors
+    }
+
+    /// True for an absent voter whose host's OSDs are all down and out. In stretch mode, each vote belongs to a room.
+    private func isLost(_ voter: QuorumMember) -> Bool {
+        guard !voter.isReady, !voter.isCutOff, !map.flags.contains(.stretched) else { return false }
+        let osds = map.osds.map(\.value).filter {
+            $0.machine == voter.monitor.name || $0.endpoint?.host == voter.monitor.endpoint.host
+        }
+        return !osds.isEmpty && osds.allSatisfy { !$0.isUp && !$0.isIn }
     }
 
     /// Waiting monitors whose address is not the recorded one.

@@ -105,6 +105,8 @@ public protocol PGPeers: AnyObject {
     /// The milliseconds left on the lease that this OSD granted to `osd`, including leases that it may have granted
     /// before its last restart.
     func promise(to osd: OSDID) -> UInt32
+    /// Like `promise`, for a process of `osd` that served up to `epoch`, and was replaced without proof of its end.
+    func orphanedPromise(to osd: OSDID, afterServingUntil epoch: Epoch) -> UInt32
 
     /// Asks the monitors to set this OSD's `up_thru` to `epoch`. `advance` later gets a map with that value. The host
     /// repeats the request until then, so one call for each interval is enough.

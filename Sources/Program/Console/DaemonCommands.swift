@@ -280,6 +280,7 @@ struct OSDRunCommand: AsyncParsableCommand {
         var configuration = OSDConfiguration(
             directory: data, monitors: try cluster.monitors, listen: listener.listen, machine: HostName.current)
         configuration.lastPort = ports?.upperBound
+        configuration.witnessCommand = OSDWitness.command
         configuration.announced = listener.announced
         configuration.encryption = encryption
         if let clusterNetwork {

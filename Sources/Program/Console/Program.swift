@@ -185,7 +185,7 @@ struct NacreCommand: AsyncParsableCommand {
         version: Release.name,
         subcommands: [
             UpCommand.self, MonitorCommand.self, OSDCommand.self, MetadataServerCommand.self, NBDCommand.self,
-            DiskCommand.self, ResetCommand.self, KeepConnectionsCommand.self,
+            DiskCommand.self, ResetCommand.self, KeepConnectionsCommand.self, ReportExitCommand.self,
         ] + CommandTree.commandGroups + [S3Command.self, BackupCommand.self, MirrorCommand.self, CSICommand.self]
             + [DashboardCommand.self] + CommandTree.others)
 }

@@ -15,6 +15,7 @@ struct DaemonReporter: Sendable {
         var cutOffClients: [String] = []
         var competingPaths: [String]?
         var interruptedRollbacks: [String]?
+        var paths: [DaemonReport.Path]?
     }
 
     private let task: Task<Void, Never>
@@ -60,6 +61,7 @@ struct DaemonReporter: Sendable {
         for connection in [cluster] + more.connections { troubles.append(await connection.sampleProblems()) }
         (report.faults, report.invalidRules) = (more.faults, more.invalidRules)
         (report.competingPaths, report.interruptedRollbacks) = (more.competingPaths, more.interruptedRollbacks)
+        report.paths = more.paths.map { Array($0.prefix(DaemonReport.Path.limit)) }
         report.failures = more.cutOffClients + Set(troubles.flatMap(\.failures)).sorted()
         report.wait = troubles.compactMap(\.oldest).max { $0.milliseconds < $1.milliseconds }.map {
             .init(

@@ -233,6 +233,7 @@ extension RunningDaemon {
         connected(cluster)
         @Sendable func configure(_ cluster: Cluster) {
             configuration.polling.enable(on: cluster.loop)
+            cluster.outlastBlockedAddress()
             cluster.limitRequestsInFlight(to: configuration.requestsInFlight)
         }
         configure(cluster)
@@ -268,7 +269,7 @@ extension RunningDaemon {
             return .init(
                 connections: await loops.furtherConnections, wait: wait.map { .init(seconds: $0, reason: $1) },
                 cutOffClients: await images.use.cutOffClients(), competingPaths: await images.use.competingPaths(),
-                interruptedRollbacks: images.use.interruptedRollbacks)
+                interruptedRollbacks: images.use.interruptedRollbacks, paths: await nvme.paths())
         }
         @Sendable func willStop() {
             schedules.cancel()

@@ -80,4 +80,5 @@ struct NVMeService: Sendable {
     var announced: [String] = []
     /// Closes all connections. Hosts then use other gateways, or reconnect. It may be called twice.
     var stop: @Sendable () async -> Void = {}
+    var paths: @Sendable () async -> [DaemonReport.Path]? = { nil }
 }

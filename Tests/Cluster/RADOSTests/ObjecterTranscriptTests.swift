@@ -278,7 +278,23 @@ import Wire
         #expect(story.lines.last == "\(sent + 1) → osd.1 @2")
         story.reply(1, from: 1)
         story.reply(2, from: 1)
-        #expect(story.lines.last == "\(sent + 2) → osd.1 @2")
+        story.reply(UInt64(sent + 1), from: 1)
+        #expect(story.lines.last == "\(sent + 3) → osd.1 @2")
+    }
+
+    @Test func cancellingKeepsOnlyChangesThatWereSent() {
+        let story = Story()
+        let window = ClientLimits.requestsInFlight, name = ObjectName("a")
+        func submit(_ step: ObjectOperation, _ value: Int) {
+            story.objecter.submit([step], on: name, in: story.slot, token: RequestToken(owner: 0, value: UInt64(value)))
+        }
+        submit(.remove, 1)
+        for value in 2...window { submit(.read(offset: 0, length: 1), value) }
+        submit(.remove, window + 1)
+        story.lines = []
+        story.objecter.cancel { _ in true }
+        #expect(story.objecter.inFlight == 1 && story.objecter.hasCapacity(in: story.slot))
+        #expect(story.lines == (2...window + 1).map { "done \($0): \(Errno.interrupted)" })
     }
 
     /// Urgent requests bypass a full window, but have their own limit.

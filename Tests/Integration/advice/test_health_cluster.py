@@ -56,6 +56,13 @@ def test_short_day(nacre, who):
     advice.wait_for_end()
 
 
+def test_rule_that_finds_too_few_osds(nacre):
+    nacre("osd", "out", 1)
+    advice = Advice(nacre, "POOL_UNPLACEABLE")
+    advice.run("osd in", osd=1)
+    advice.wait_for_end()
+
+
 def test_single_copy(nacre):
     nacre("osd", "pool", "set", "rbd", "size", 1, "--yes-i-really-mean-it")
     advice = Advice(nacre, "POOL_NO_REDUNDANCY")

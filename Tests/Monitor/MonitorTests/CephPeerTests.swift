@@ -130,7 +130,7 @@ import Wire
         // The log has three lines. The client gets one, which confirms its subscription.
         #expect(try sentLines() == [1, 3])
         #expect(try sentLines() == [])
-        world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
+        world.kill(osds[2])
         #expect(try sentLines() == [1, 4])
         peers.closed(session)
         world.receive(.boot(osds[2].boot), from: osds[2].session)

@@ -16,7 +16,7 @@ import Wire
     @Test func osdStateChangesAreLogged() throws {
         let world = try World()
         let osds = try world.threeUp()
-        world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
+        world.kill(osds[2])
         let lines = try log(world)
         #expect(lines.prefix(3).map(\.message).allSatisfy { $0.contains(" is up in epoch ") })
         #expect(lines.last?.message.hasPrefix("osd.2 is marked down in epoch ") == true)
@@ -38,7 +38,7 @@ import Wire
             }
         }
         for _ in 0..<3 { pass() }
-        world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
+        world.kill(osds[2])
         pass()
         #expect(try log(world).contains { $0.message == "Health check failed: 1 osds down (OSD_DOWN)" })
         world.receive(.boot(osds[2].boot), from: osds[2].session)

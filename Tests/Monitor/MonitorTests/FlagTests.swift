@@ -44,7 +44,7 @@ import Wire
         let osds = try world.threeUp()
         let client = world.open(.client)
         try world.command(client, 1, "osd set", ["key": "nodown"])
-        world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
+        world.kill(osds[2])
         world.receive(.leaving(osds[1].id, incarnation: osds[1].incarnation), from: osds[1].session)
         world.advance(30_000)
         #expect(osds.map { world.map.isUp($0.id) } == [true, false, true])
@@ -73,7 +73,7 @@ import Wire
         let osds = try world.threeUp()
         let client = world.open(.client)
         try world.command(client, 1, "osd set", ["key": "noout"])
-        world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
+        world.kill(osds[2])
         func wait() {
             for _ in 0..<61 {
                 for osd in osds.prefix(2) { world.receive(osd.statistics(world.map), from: osd.session) }

@@ -79,7 +79,7 @@ import Wire
         let world = try World()
         let osds = try world.threeUp()
         for osd in osds { world.receive(osd.leading(world.map, .activeClean), from: osd.session) }
-        world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
+        world.kill(osds[2])
         let status = try status(world)
         #expect(status.osdmap.numUpOsds == 2 && status.osdmap.numInOsds == 3)
         #expect(states(status) == ["64 undersized"])
@@ -103,7 +103,7 @@ import Wire
         let world = try World()
         let osds = try world.threeUp()
         let old = world.map
-        world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
+        world.kill(osds[2])
         world.receive(.boot(osds[2].boot), from: osds[2].session)
         for osd in osds { world.receive(osd.leading(old, .activeClean), from: osd.session) }
         #expect(try states(status(world)) == ["64 unknown"])
@@ -204,7 +204,7 @@ import Wire
         #expect(writes.summary.message == "3 slow ops, oldest one blocked for 35 sec" && writes.summary.count == 3)
         #expect(writes.detail.map(\.message) == ["osd.0 has 3 slow ops, oldest one blocked for 35 sec"])
         // An OSD that is down or has recovered is not reported as slow.
-        world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
+        world.kill(osds[2])
         report([], writes: 0, by: 0)
         health = try status(world).health
         #expect(health.checks["OSD_SLOW_PING_TIME_BACK"] == nil && health.checks["SLOW_OPS"] == nil)

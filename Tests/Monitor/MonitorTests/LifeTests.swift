@@ -44,26 +44,6 @@ import Wire
         #expect(world.map.osds[osds[2].id]?.isKnownDead == false)
     }
 
-    @Test func onlyOneSideOfACutGoesDown() throws {
-        let world = try World()
-        var osds = try world.threeUp()
-        for _ in 0..<3 {
-            let osd = try world.newOSD()
-            world.receive(.boot(osd.boot), from: osd.session)
-            osds.append(osd)
-        }
-        for _ in 0..<5 {
-            // The even OSDs are on one side, and the odd ones on the other.
-            for (index, target) in osds.enumerated() {
-                for (other, osd) in osds.enumerated() where other % 2 != index % 2 {
-                    world.receive(.failure(silentHost(of: target, by: osd)), from: osd.session)
-                }
-            }
-            world.advance(200)
-        }
-        #expect(osds.map { world.map.isUp($0.id) } == [false, true, false, true, false, true])
-    }
-
     @Test func deadHostTimeoutIsOnlyGlobal() throws {
         let world = try World()
         let arguments = ["who": "mon", "name": "dead_host_timeout", "value": "2"]

@@ -11,7 +11,7 @@ import Wire
     private func oneDown() throws -> (world: World, osds: [TestOSD], client: SessionID) {
         let world = try World()
         let osds = try world.threeUp()
-        world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
+        world.kill(osds[2])
         return (world, osds, world.open(.client))
     }
 
@@ -50,7 +50,7 @@ import Wire
         let (world, osds, client) = try oneDown()
         try world.command(client, 1, "health mute", ["code": "OSD_DOWN"])
         #expect(try health(world).checks["OSD_DOWN"]?.muted == true)
-        world.receive(osds[0].failure(of: osds[1]), from: osds[0].session)
+        world.kill(osds[1])
         #expect(try health(world).checks["OSD_DOWN"]?.muted == false)
     }
 
@@ -60,7 +60,7 @@ import Wire
         try world.command(client, 1, "health mute", ["code": "OSD_DOWN", "sticky": isSticky ? "true" : "false"])
         world.receive(.boot(osds[2].boot), from: osds[2].session)
         pass(30, world, osds)
-        world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
+        world.kill(osds[2])
         #expect((try health(world).checks["OSD_DOWN"]?.muted == true) == isSticky)
         try world.command(client, 2, "health unmute")
         #expect(try health(world).checks["OSD_DOWN"]?.muted == false)

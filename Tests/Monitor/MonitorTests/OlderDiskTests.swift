@@ -90,6 +90,7 @@ import Wire
             id: osd.id, incarnation: osd.incarnation, epoch: world.map.epoch, capacity: 10, used: 1, groups: [])
         statistics.journalEnd = 100
         world.receive(.statistics(statistics), from: session)
+        if isSameLeader { world.advance(2000) }
         #expect(!record.isUp && !record.isKnownDead)
         var boot = osd.boot
         (boot.known, boot.journalEnd) = (KnownEpoch(world.map), 100)
@@ -113,6 +114,20 @@ import Wire
         statistics.journalEnd = 119
         world.receive(.statistics(statistics), from: session)
         #expect(!record.isUp)
+    }
+
+    /// A session that was stuck on its way reaches the leader after the one that has replaced it.
+    @Test func lateSessionIsNoRollback() {
+        report(101)
+        var statistics = OSDStatistics(
+            id: osd.id, incarnation: osd.incarnation, epoch: world.map.epoch, capacity: 10, used: 1, groups: [])
+        statistics.journalEnd = 100
+        world.receive(.statistics(statistics), from: world.open(.osd(osd.id), incarnation: osd.incarnation))
+        for position: UInt64 in 102...105 {
+            world.advance(1000)
+            report(position)
+        }
+        #expect(record.isUp)
     }
 
     @Test func olderCopyOnAnotherHostIsRejected() {

@@ -89,7 +89,7 @@ import Wire
             + "the host's address has changed, wait"
         #expect(try check(world, "OSD_COPY") == [expected])
         // Its host has another address now, and the old port refuses connections.
-        for peer in osds[1...] { world.receive(peer.failure(of: first), from: peer.session) }
+        world.kill(first)
         world.receive(.boot(copy), from: session)
         #expect(world.map.osds[first.id]?.incarnation == copy.incarnation && world.map.isUp(first.id))
         #expect(try check(world, "OSD_COPY") == nil)

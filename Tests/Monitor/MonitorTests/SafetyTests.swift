@@ -24,7 +24,7 @@ import Wire
         world.receive(.failure(silence(osds[0], osds[2])), from: osds[0].session)
         let silent = try #require(world.map.osds[osds[2].id])
         #expect(!silent.isUp && !silent.isKnownDead)
-        world.receive(osds[0].failure(of: osds[1]), from: osds[0].session)
+        world.kill(osds[1])
         #expect(world.map.osds[osds[1].id]?.isKnownDead == true)
     }
 
@@ -99,7 +99,7 @@ import Wire
         var gone = osds[2]
         func record() throws -> OSDRecord { try #require(world.map.osds[gone.id]) }
         func goOut() throws {
-            world.receive(osds[0].failure(of: gone), from: osds[0].session)
+            world.kill(gone)
             for _ in 0..<61 {
                 for osd in osds.prefix(2) { world.receive(osd.statistics(world.map), from: osd.session) }
                 world.advance(10_000)
@@ -155,7 +155,7 @@ import Wire
         #expect(try world.command(client, 7, "osd lost", ["ids": "0"]).errno == 1)
         let sure = ["ids": "2", "yes-i-really-mean-it": "true"]
         #expect(try world.command(client, 8, "osd lost", sure).errno == 16)
-        world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
+        world.kill(osds[2])
         #expect(try world.command(client, 9, "osd lost", sure).errno == 0)
         #expect(world.map.osds[osds[2].id]?.lostAt == world.map.epoch)
     }
@@ -166,7 +166,7 @@ import Wire
         let world = try World()
         let osds = try world.threeUp()
         let client = world.open(.client)
-        world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
+        world.kill(osds[2])
         for osd in osds.prefix(2) { world.receive(osd.leading(world.map, .down), from: osd.session) }
         let before = world.map.encoded
         let refusal = try world.command(client, 1, words, ["ids": "2"])
@@ -178,7 +178,7 @@ import Wire
         #expect(try world.command(client, 2, words, ["ids": "2"]).errno == 0)
         #expect(world.map.osds[osds[2].id] == nil)
 
-        world.receive(osds[0].failure(of: osds[1]), from: osds[0].session)
+        world.kill(osds[1])
         #expect(try world.command(client, 3, words, ["ids": "1"]).errno == 11)
         #expect(try world.command(client, 4, words, ["ids": "1", "yes-i-really-mean-it": "true"]).errno == 0)
         #expect(world.map.osds[osds[1].id] == nil)
@@ -218,7 +218,7 @@ import Wire
         world.receive(.boot(stranger), from: session)
         #expect(refusals().count == 1 && world.map.osds[osds[0].id]?.incarnation == osds[0].incarnation)
         stranger.id = OSDID(0)
-        world.receive(osds[1].failure(of: osds[0]), from: osds[1].session)
+        world.kill(osds[0])
         let admin = world.open(.client)
         try world.command(admin, 1, "osd purge", ["ids": "0", "yes-i-really-mean-it": "true"])
         world.receive(.boot(stranger), from: session)
@@ -234,6 +234,7 @@ import Wire
         newer.session = world.open(.osd(osds[0].id), incarnation: 999)
         world.receive(.boot(newer.boot), from: newer.session)
         #expect(world.map.osds[osds[0].id]?.incarnation == 999 && world.map.isUp(osds[0].id))
+        world.core.sessionInterrupted(osds[2].session)
         world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
         #expect(world.map.isUp(osds[2].id))
         world.receive(newer.failure(of: osds[2]), from: newer.session)

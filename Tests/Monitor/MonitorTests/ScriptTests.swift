@@ -142,8 +142,8 @@ import Wire
         let (up, isIn) = (try since("osd_up_since"), try since("osd_in_since"))
         #expect(up == Int(world.wallSeconds))
         world.advance(60_000)
-        world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
-        world.receive(osds[1].failure(of: osds[2]), from: osds[1].session)
+        world.kill(osds[2])
+        world.kill(osds[2])
         #expect(world.map.osds[osds[2].id]?.isUp == false)
         let down = try since("osd_up_since") ?? 0
         #expect(down > up ?? down)
@@ -182,7 +182,7 @@ import Wire
         #expect(try ask(world, "osd set-group", ["flags": "noout", "ids": "osd.2", "set": "true"]).reply.errno == 0)
         #expect(try ask(world, "osd set-group", ["flags": "nodown", "ids": "osd.2", "set": "true"]).reply.errno != 0)
         #expect(try ask(world, "osd add-noout", ["ids": "nosuch", "set": "true"]).reply.errno == ENOENT)
-        world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
+        world.kill(osds[2])
         func wait() {
             for _ in 0..<70 {
                 world.advance(10_000)

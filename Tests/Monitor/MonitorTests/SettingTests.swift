@@ -99,7 +99,7 @@ import Wire
         let world = try World()
         let osds = try world.threeUp()
         _ = try set(world, "mon", "mon_osd_down_out_interval", "30")
-        world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
+        world.kill(osds[2])
         world.receive(osds[0].statistics(world.map), from: osds[0].session)
         #expect(world.map.osds[OSDID(2)]?.isUp == false && world.map.osds[OSDID(2)]?.isIn == true)
         for _ in 0..<8 {

@@ -228,6 +228,7 @@ import Wire
         try accept("osd down", ["ids": "4"])
         for index in 0...1 { (world.monitors[index].isReady, world.monitors[index].isCutOff) = (false, isCutOff) }
         reportSilence(of: [0, 1], by: [2, 3])
+        pass(seconds: 2)
         #expect(up == (isCutOff ? [0, 1, 2, 3] : [2, 3]))
     }
 
@@ -280,6 +281,7 @@ import Wire
         #expect(try world.details(of: "STRETCH_ONE_ROOM") == ["datacenter a has no complete copy of 16 pgs yet"])
         reportSilence(of: [2, 3], by: [0, 1])
         reportSilence(of: [0, 1], by: [2, 3])
+        pass(seconds: 1, [.active, .recovering])
         #expect(up == [2, 3])
         [0, 1].forEach(boot)
         pass(seconds: 2)
@@ -296,6 +298,7 @@ import Wire
         #expect(try world.details(of: "STRETCH_ONE_ROOM") == ["datacenter a has no complete copy of 16 pgs yet"])
         reportSilence(of: [2, 3], by: [0, 1])
         reportSilence(of: [0, 1], by: [2, 3])
+        pass(seconds: 1, [.active, .recovering])
         #expect(up == [2, 3])
     }
 

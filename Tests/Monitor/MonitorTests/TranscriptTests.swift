@@ -84,8 +84,8 @@ import Wire
         osds[1].incarnation = 500
         osds[1].session = world.open(.osd(osds[1].id))
         world.receive(.boot(osds[1].boot), from: osds[1].session)
-        world.receive(osds[0].failure(of: old), from: osds[0].session)
-        world.receive(osds[0].failure(of: osds[1]), from: osds[0].session)
+        world.kill(old)
+        world.kill(osds[1])
         for _ in 0..<4 { try world.commit() }
         #expect(
             world.transcript().filter { $0.hasPrefix("propose") } == [
@@ -117,18 +117,18 @@ import Wire
         #expect(world.notes[1].contains("disk"))
     }
 
-    @Test func reportedFailureMarksIncarnationDownAtOnce() throws {
+    @Test func exitMarksIncarnationDownAtOnce() throws {
         let world = try World()
         let osds = try world.threeUp()
         world.clear()
         var older = osds[2]
         older.incarnation -= 1
-        world.receive(osds[0].failure(of: older), from: osds[0].session)
+        world.kill(older)
         #expect(world.transcript() == [])
-        world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
+        world.kill(osds[2])
         #expect(world.transcript() == ["propose 8: osd.2 down"])
         #expect(world.map.osds[OSDID(2)]?.downAt == Epoch(8))
-        // Reports from an OSD that is down are ignored.
+        // Reports from an OSD that is down mark nothing down.
         world.receive(osds[2].failure(of: osds[1]), from: osds[2].session)
         #expect(world.transcript() == [])
         world.receive(.leaving(osds[1].id, incarnation: osds[1].incarnation), from: osds[1].session)

@@ -138,6 +138,7 @@ final class TestHost: PGHost, ShardHolderHost {
     func occurred(_ branch: RareBranch) { cluster.branches[branch, default: 0] += 1 }
     func leaseEnd(from members: [OSDID]) -> UInt64 { members.isEmpty ? .max : leaseEnd }
     func promise(to primary: OSDID) -> UInt32 { promises[primary] ?? 0 }
+    func orphanedPromise(to osd: OSDID, afterServingUntil epoch: Epoch) -> UInt32 { 0 }
     func isKnownDead(_ osd: OSDID, afterServingUntil epoch: Epoch) -> Bool { !cluster.possiblyAlive.contains(osd) }
     func name(of client: SessionID) -> String? { "client" }
     var unread: Set<SessionID> = []

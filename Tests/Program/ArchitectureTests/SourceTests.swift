@@ -53,6 +53,8 @@ import Testing
         "Sources/Cluster/Reports/ServiceReport.swift": "the spec of an image",
         "Sources/Block/BackupScheduling/BackupJob.swift": "the spec of an image",
         "Sources/Block/BackupScheduling/BackupStatusScan.swift": "the spec of an image",
+        "Sources/Cluster/Reports/DaemonReport.swift": "the spec of an image",
+        "Sources/Monitor/MonitorCommands/Commands/NVMeCommands.swift": "the spec of an image",
         "Sources/Block/ImageCommands/Naming.swift": "the spec of an image",
         "Sources/Block/ImageCommands/Mirror/MirrorScheduleCommands.swift": "the spec of an image",
         "Sources/Block/ImageCommands/Images/RBDCommands.swift": "the spec of an image",

@@ -149,6 +149,20 @@ extension [NVMeGateway] {
     }
 }
 
+extension [Endpoint] {
+    /// The gateway for a disk: one on the disk's own host, or else any, so that disks spread evenly. A gateway that comes
+    /// or goes moves only its own share. Nil if there is no choice.
+    package func preferred(for disk: NVMeDisk, byHostAt address: String?) -> Endpoint? {
+        guard count > 1 else { return nil }
+        func rank(_ gateway: Endpoint) -> (Int, UInt32) {
+            // A checksum is linear, so the ranks of two disks would be related without the multiplication.
+            let sum = Checksum.crc32c(Bytes("\(disk.uuid) \(gateway)"))
+            return (gateway.host == address ? 1 : 0, (sum ^ sum >> 16) &* 0x9e37_79b1)
+        }
+        return self.max { rank($0) < rank($1) }
+    }
+}
+
 extension Endpoint {
     /// True for an address of IPv4 or IPv6 without a zone.
     package var isNumeric: Bool {

@@ -260,6 +260,12 @@ struct HeaderTracker<Change> {
         return held
     }
 
+    /// Removes and returns queued changes, but not the first: the image must not be closed during its takeover.
+    mutating func takeQueuedChanges(where isAbandoned: (Change) -> Bool) -> [Change] {
+        defer { held = held.prefix(1) + held.dropFirst().filter { !isAbandoned($0) } }
+        return held.dropFirst().filter(isAbandoned)
+    }
+
     // MARK: Paths
 
     mutating func setPath(_ path: PathTracker) { self.path = path }

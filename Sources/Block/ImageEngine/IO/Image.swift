@@ -48,6 +48,8 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     var mayReopen = false
     /// When a change last failed because this client was not allowed to write, on the clock `ImageObjects.now`.
     var lastRefusal: UInt64?
+    /// When an OSD last refused the client's key.
+    var lastKeyRefusal: UInt64?
     /// The time at which acknowledgements began to wait for a vote. Valid only while some are waiting.
     var firstWithheldReply: UInt64 = 0
     var comparisons = Slots<ObjectComparison>()
@@ -55,14 +57,14 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     var requests: ContiguousArray<Request> = []
     private var free: ContiguousArray<Int32> = []
     /// Requests whose parts are not all submitted, in the order of their calls.
-    private var dispatchQueue: ContiguousArray<Int32> = []
+    private(set) var dispatchQueue: ContiguousArray<Int32> = []
     private var wideChanges = WideChanges()
     private var isPumping = false
     /// True if `dispatchQueuedRequests` was called again while it was running.
     private var needsAnotherPump = false
     /// The number of discard and write-zeroes parts in flight, and the bytes of zeros that they carry.
     private var clearing = (parts: 0, bytes: 0)
-    private var zeros: Bytes?
+    private var zeros = ZeroBuffer()
     /// The number of operations in flight.
     public private(set) var outstanding = 0
     /// The operations since the image was opened.
@@ -96,24 +98,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     /// True while the image is being migrated. Only the holder can then end a hold.
     public var isBeingMoved: Bool { tracker.isBeingMoved }
 
-    enum Kind {
-        case read
-        case write(Bytes)
-        /// Zeros that take no space.
-        case discard
-        /// Zeros that are allocated, so that later writes there cannot run out of space.
-        case provision
-        /// An extent query. With `isOne`, only the first extent is needed.
-        case map(ImageQuery, isOne: Bool)
-
-        var isRead: Bool { if case .read = self { true } else { false } }
-        var isChange: Bool {
-            switch self {
-            case .read, .map: false
-            case .write, .discard, .provision: true
-            }
-        }
-    }
+    typealias Kind = ImageRequestKind
 
     struct Request {
         var reply: Reply?
@@ -140,13 +125,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         /// The range of a change that has not begun.
         var unstartedChange: Range<UInt64>? { next == firstObject && kind.isChange ? offset..<offset + length : nil }
         var isSubmitted: Bool { next > lastObject }
-        /// True for a discard or write-zeroes request, which may need millions of parts although it carries no data.
-        var isClearing: Bool {
-            switch kind {
-            case .read, .write, .map: false
-            case .discard, .provision: true
-            }
-        }
+        var isClearing: Bool { kind.isClearing }
         /// True for a query about extents.
         var isMap: Bool { if case .map = kind { true } else { false } }
     }
@@ -437,17 +416,10 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
             return [.write(offset: start, data: data[position..<position + Int(length)])]
         case .discard:
             return [length == layout.objectSize ? .remove : .zero(offset: start, length: length)]
-        case .provision: return [.write(offset: start, data: zeros(Int(length)))]
+        case .provision: return [.write(offset: start, data: zeros.take(Int(length)))]
         // An OSD that does not know this query still reports whether the object exists.
         case .map: return [.assertExists, ObjectExtents.get(offset: start, length: length)]
         }
-    }
-
-    private func zeros(_ count: Int) -> Bytes {
-        if let zeros, zeros.count >= count { return zeros[0..<count] }
-        let made = Bytes(repeating: 0, count: count)
-        zeros = made
-        return made
     }
 
     // MARK: Replies
@@ -512,6 +484,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
 
     func recordFailure(_ index: Int, _ errno: Int32) {
         if requests[index].errno == 0 { requests[index].errno = errno }
+        if errno == Errno.notPermitted { lastKeyRefusal = objects.now }
         if errno == Errno.blocklisted { handleBlocklisting() }
     }
 
@@ -564,15 +537,20 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         var parts: [ImagePart] = []
         for object in request.firstObject...request.lastObject {
             let wanted = Int(range(of: request, in: object).length)
-            let data = request.parts[Int(object - request.firstObject)] ?? .empty
-            if !data.isEmpty { parts.append(.data(data)) }
-            guard data.count < wanted else { continue }
-            if case .zeroes(let count)? = parts.last {
-                parts[parts.count - 1] = .zeroes(count + wanted - data.count)
-            } else {
-                parts.append(.zeroes(wanted - data.count))
-            }
+            parts.append(request.parts[Int(object - request.firstObject)] ?? .empty, paddedTo: wanted)
         }
         return .parts(parts)
+    }
+}
+
+extension [ImagePart] {
+    fileprivate mutating func append(_ data: Bytes, paddedTo wanted: Int) {
+        if !data.isEmpty { append(.data(data)) }
+        guard data.count < wanted else { return }
+        if case .zeroes(let zeros)? = last {
+            self[count - 1] = .zeroes(zeros + wanted - data.count)
+        } else {
+            append(.zeroes(wanted - data.count))
+        }
     }
 }

@@ -57,6 +57,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     /// unresponsive.
     private var replacement: EventLoopFuture<Bool>?
     private var wasReplaced = false
+    /// True if the OSDs have refused this session for its address, and not for its client instance.
+    private var wasAddressBlocked = false
     let user: ImageUser
     /// The users of the image through this session, as the header lists them.
     var users: SessionUsers
@@ -247,6 +249,13 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     package var lacksAccess: Bool {
         image.tracker.handover?.errno == Errno.notPermitted || image.tracker.isWatchRefused
     }
+    /// True if this client has lately lacked the rights or the links for the image's requests, which others may have.
+    package var isUnfitToServe: Bool {
+        channel.isCutOff || dataChannel?.isCutOff == true || layers.contains(where: \.isCutOff)
+            || image.lastKeyRefusal.map { now &- $0 < ImageLimits.keyRefusalNanoseconds } == true
+    }
+    /// The client instance that owns the image, as far as it is known.
+    package var knownOwner: UInt64? { image.knownOwner }
     /// True once the image was found to be removed, or was moved to a pool or namespace that this client cannot use.
     /// Every operation then fails.
     public var isRemoved: Bool { image.isRemoved || image.tracker.handover.map { $0.errno != 0 } ?? false }
@@ -254,6 +263,16 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     public var isDisplaced: Bool { image.isDisplaced || wasReplaced }
     /// True if this session is blocklisted for a reason other than a takeover by another client.
     public func isShutOut() async -> Bool { await checkWhetherDisplaced() == false }
+
+    /// True once the blocklist's entry for the address of this session has ended, and nobody has fenced it meanwhile. Its
+    /// clients may then continue in a new session.
+    package func hasOutlastedBlockedAddress() async -> Bool {
+        guard await isShutOut(), (try? await loop.submit { [self] in wasAddressBlocked }.get()) == true,
+            let header = try? await images.header(of: info.id, info.name),
+            header.lastRollback == info.header.lastRollback
+        else { return false }
+        return await !connection.isBlocklisted(cookie)
+    }
 
     /// Whether another client took the image while we were unresponsive; nil if this session is not blocklisted.
     private func checkWhetherDisplaced() async -> Bool? {
@@ -305,6 +324,20 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
 
     /// See `Image.flush`.
     public func flush(reply: Reply) { image.flush(reply: reply) }
+
+    /// Ends the operations that are no longer awaited, except changes that an OSD may have received.
+    package func cancelAbandonedRequests() {
+        guard closing == nil else { return }
+        image.cancelAbandonedRequests()
+        // The end of one request may start the next.
+        while ([channel, dataChannel].compactMap(\.self) + layers).contains(where: {
+            $0.cancel(where: image.abandonedTokens())
+        })
+            || image.isAbandoned && cachedLayers?.cancelReads() == true
+        {
+            image.absentObjects.forget()
+        }
+    }
 
     /// Removes the watch. Every operation must have been answered, and the handle must not be used afterwards. If the
     /// cluster does not answer within `ClientLimits.administrativeSeconds`, this stops waiting, and the watch expires
@@ -385,9 +418,18 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         guard event == .shutOut else { return report(event) }
         // Only another client instance can ask who has the image now.
         let (images, info, own) = (Images(pool: connection), info, image.tracker.ownership.ownEntry)
-        let found = loop.makeFutureWithTask { try? await images.header(of: info.id, info.name) }
-        replacement = found.map { [self] header in
+        let found = loop.makeFutureWithTask { [connection, cookie] in
+            let header = try? await images.header(of: info.id, info.name)
+            var isListed = await connection.isBlocklisted(cookie)
+            if !isListed, header != nil {
+                _ = await connection.hasNewestMap()
+                isListed = await connection.isBlocklisted(cookie)
+            }
+            return (header, isListed)
+        }
+        replacement = found.map { [self] header, isListed in
             let owner = header?.owner
+            wasAddressBlocked = !isListed
             wasReplaced = owner != nil && owner != own || header?.attachments.allowWrites(of: user.attachment) == false
             // If the image was closed in the meantime, it can be opened again.
             if wasReplaced || closing == nil { report(wasReplaced ? .lost(to: owner) : event) }

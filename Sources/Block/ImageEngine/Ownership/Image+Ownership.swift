@@ -131,6 +131,7 @@ extension Image {
             failHeld(Errno.notPermitted)
         case .failed(Errno.blocklisted): handleBlocklisting()
         case .failed(let errno):
+            if errno == Errno.notPermitted { lastKeyRefusal = objects.now }
             if end == .interrupted { tracker.takeoverWasInterrupted(now: objects.now) }
             tracker.takeoverFailed(nil)
             failHeld(errno)

@@ -29,6 +29,9 @@ final class CachedLayers: ParentReaderHost, ReplyReceiver, @unchecked Sendable {
         reader.close()
     }
 
+    /// Returns false if no read was in flight.
+    func cancelReads() -> Bool { channels.count { $0.cancel { _ in true } } > 0 }
+
     var now: UInt64 { clock() }
 
     /// A takeover does not wait for a session whose watch has expired. That session must not read blocks of the parent

@@ -89,6 +89,17 @@ public struct RateGate<Request> {
         return nil
     }
 
+    /// Removes and returns waiting requests, without charging them.
+    package mutating func remove(where isRemoved: (Request) -> Bool) -> [Request] {
+        var removed: [Request] = []
+        for queue in [0, 1] {
+            removed += queues[queue].compactMap(\.request).filter(isRemoved)
+            queues[queue].removeAll { $0.request.map(isRemoved) ?? true }
+            heads[queue] = 0
+        }
+        return removed
+    }
+
     /// When to ask for the next request; nil when none is waiting.
     public var wakeUp: UInt64? {
         let delays = [0, 1].compactMap { queue in

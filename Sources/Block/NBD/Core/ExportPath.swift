@@ -4,6 +4,7 @@
 /// A controller is one client of the export, with one `ConnectionID` for all its queues. A request that fails with
 /// `IOFailure.shutdown` is sent again, on another path if there is a better one. So it must have no later effect.
 package protocol ExportPath: Export {
+    /// The controller notices by itself when this becomes `inaccessible`, and when that ends.
     var state: PathState { get }
 
     /// Called once, before `joined`. The path must release `controller` in `left`.
@@ -15,6 +16,17 @@ package enum PathState: UInt8, Sendable {
     case optimized = 1
     /// The host uses this path if it has no optimized one.
     case nonOptimized = 2
+    /// This server cannot serve the disk now, but another may.
+    case inaccessible = 3
+
+    /// The name in Linux's `ana_state`.
+    package var name: String {
+        switch self {
+        case .optimized: "optimized"
+        case .nonOptimized: "non-optimized"
+        case .inaccessible: "inaccessible"
+        }
+    }
 }
 
 /// What a path can ask of its controller. No method calls the path before it returns.

@@ -23,6 +23,7 @@ final class IOCommands: CommandSet, Requester {
             command.namespace == NVMeCommand.soleNamespace
                 || (opcode == .flush && command.namespace == NVMeCommand.allNamespaces)
         else { throw .invalidNamespace }
+        if namespace.isInaccessible { throw .pathInaccessible }
         if opcode.changesData, namespace.isReadOnly { throw .writeProtected }
         switch opcode {
         case .read:
@@ -90,6 +91,11 @@ final class IOCommands: CommandSet, Requester {
 
     func complete(_ reply: PendingReply, failure: IOFailure?) {
         let slot = finish(reply)
+        if failure != nil { controller.updateAccess() }
+        if failure != nil, namespace.isInaccessible {
+            discards[slot] = nil
+            return queue.complete(slot, .pathInaccessible)
+        }
         guard !discards.isEmpty, let rest = discards.removeValue(forKey: slot), failure == nil, !isAbandoned else {
             return queue.complete(slot, failure.map(Status.init) ?? .success)
         }

@@ -81,11 +81,23 @@ package final class NVMeController: CommandSet, PathController {
     package func tick() {
         if properties.state == .shuttingDown { shutdownSeconds += 1 }
         if shutdownSeconds >= NVMeLimits.shutdownSeconds { properties.completeShutdown() }
+        if !updateAccess(), let namespace, namespace.isInaccessible, namespace.isServing, namespace.outstanding > 0 {
+            // The host would wait for its timeout before it tries another path.
+            return end(reason: "its requests wait for an OSD that this gateway cannot reach")
+        }
         silentSeconds += 1
         // No data depends on this timeout, so a busy host gets twice its time.
         let timeout = 2 * ((Int(keepAliveMilliseconds) + 999) / 1000)
         let limit = timeout > 0 ? timeout : namespace?.isServing == true ? Int.max : NVMeLimits.idleSeconds
         if silentSeconds > limit { end(reason: "it has sent no Keep Alive command for \(limit) s") }
+    }
+
+    /// Tells the host if the path has become inaccessible, or accessible again. Returns true if so.
+    @discardableResult
+    func updateAccess() -> Bool {
+        guard namespace?.updateAccess() == true else { return false }
+        stateDidChange()
+        return true
     }
 
     package func exportDidClose() { properties.completeShutdown() }
@@ -223,6 +235,7 @@ package final class NVMeController: CommandSet, PathController {
         case .commandEffects: page = .commandEffects(namespace.features)
         case .changedNamespaces: page = .namespaceList(isEmpty: !hasNamespaceChanged)
         case .pathStates:
+            if namespace.updateAccess() { pathChanges += 1 }
             let state = namespace.path?.state ?? .optimized
             page = .pathState(state, changes: pathChanges, isGroupOnly: request.wantsGroupsOnly)
         case .discovery: throw .invalidLogPage

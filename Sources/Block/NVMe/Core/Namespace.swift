@@ -28,7 +28,9 @@ final class Namespace {
     private(set) var usage = Usage()
     private var state = State.serving
     private var client: ExportClient?
-    private var outstanding = 0
+    /// As the last `updateAccess` has found it.
+    private(set) var isInaccessible = false
+    private(set) var outstanding = 0
     private var isWriter = false
 
     init(_ admission: Admission, connection: ConnectionID) {
@@ -50,6 +52,13 @@ final class Namespace {
     }
 
     func refresh() { if isServing { isReadOnly = export.description.isReadOnly } }
+
+    /// Returns true if `isInaccessible` has changed.
+    func updateAccess() -> Bool {
+        guard isServing, isInaccessible != (path?.state == .inaccessible) else { return false }
+        isInaccessible.toggle()
+        return true
+    }
 
     /// The bytes of a range of blocks.
     func range(from first: UInt64, count: UInt64) throws(Status) -> (offset: UInt64, length: UInt64) {

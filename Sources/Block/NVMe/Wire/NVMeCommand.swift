@@ -108,6 +108,7 @@ enum Status: UInt16, Error {
     case unknownController = 0x0182
     /// An invalid host. It keeps its disk, because the server may only have been started with the wrong options.
     case needsEncryption = 0x0184
+    case pathInaccessible = 0x0302
     case pathInTransition = 0x0303
 
     init(_ failure: IOFailure) {

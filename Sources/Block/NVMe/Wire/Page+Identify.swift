@@ -32,7 +32,7 @@ extension Page {
         page.set(258, 3)  // ACL
         page.set(260, 0b11)  // FRMW: one slot, read-only
         page.set(342, NVMeLimits.transitionSeconds)  // ANATT
-        page.set(343, 0b101_0011)  // ANACAP: a fixed group; change, non-optimized, optimized
+        page.set(343, 0b101_0111)  // ANACAP: a fixed group; change, inaccessible, non-optimized, optimized
         page.set(344, size: 4, 1)  // ANAGRPMAX
         page.set(348, size: 4, 1)  // NANAGRPID
         page.set(512, 0x66)  // SQES

@@ -28,6 +28,14 @@ struct HostWatch {
     /// doubles the timeout, so that long messages pass a bad link, and TCP has time to find a smaller MTU.
     private var closings: (count: UInt64, waiting: UInt64) = (0, 0)
 
+    /// True from a connection request until the host answers. The request may fail at once, as without a route.
+    private(set) var awaitsAnswer = false
+
+    /// True if the host accepts connections, but the messages do not get through.
+    var isStuck: Bool { closings.count >= 2 }
+
+    mutating func recordDial() { (isEnabled, awaitsAnswer) = (true, true) }
+
     mutating func recordClosing(of session: Session) {
         distrustsRefusals = true
         closings = (min(closings.count + 1, MessengerLimits.timeoutDoublings), session.queued)
@@ -36,7 +44,7 @@ struct HostWatch {
     mutating func recordOpening() { distrustsRefusals = false }
 
     /// The host has answered.
-    mutating func reset() { (silence, isSilent) = (0, false) }
+    mutating func reset() { (silence, isSilent, awaitsAnswer) = (0, false, false) }
 
     /// Begins a check. Returns false if TCP need not be asked: a message has arrived, or nothing depends on the host.
     mutating func beginCheck(of session: Session, isAlwaysNeeded: Bool) -> Bool {

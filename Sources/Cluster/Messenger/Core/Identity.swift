@@ -96,8 +96,7 @@ public struct PeerIdentity: Hashable, Sendable {
 
 /// Why a session has no connection now.
 public enum Interruption: Error, Hashable, Sendable, CustomStringConvertible {
-    /// Nothing listens at the address: the process is gone. For a peer that was reachable before, this proves that its
-    /// process has ended.
+    /// Nothing listens at the address, or a firewall says so.
     case connectionRefused
     /// The peer's kernel closed the connection.
     case closedByPeer

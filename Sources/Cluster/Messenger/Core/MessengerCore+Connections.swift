@@ -15,7 +15,7 @@ extension MessengerCore {
         }
         link.connection = connection
         shell.setTimer(.handshake(connection.id), milliseconds: MessengerLimits.handshakeMilliseconds)
-        link.host.isEnabled = true
+        link.host.recordDial()
         scheduleHostCheck()
         shell.dial(connection.id, to: endpoint)
     }
@@ -219,7 +219,8 @@ extension MessengerCore {
     /// A stream ended, or could not be opened.
     public func disconnected(_ id: ConnectionID, why: Interruption) {
         guard let connection = connections[id.key] else { return }
-        let isDoubtful = why == .connectionRefused && connection.link?.host.distrustsRefusals == true
+        let isDoubtful =
+            !reportsAllRefusals && why == .connectionRefused && connection.link?.host.distrustsRefusals == true
         failConnection(connection, isDoubtful ? .unreachable("\(connection.address): \(why)") : why)
     }
 

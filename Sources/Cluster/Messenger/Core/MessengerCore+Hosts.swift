@@ -16,6 +16,11 @@ extension MessengerCore {
         return link.connection == nil || transportState(of: session) == .connecting
     }
 
+    /// See `Messenger.isBlocked`.
+    package func isBlocked(_ session: SessionID) -> Bool {
+        isHostSilent(session) || sessions[session.key]?.host.isStuck == true
+    }
+
     /// The time that was passed to the shell's `scheduleHostCheck` is over.
     public func checkHosts() {
         isHostCheckScheduled = false
@@ -35,7 +40,7 @@ extension MessengerCore {
     private func checkHost(of link: Link) {
         // A monitor sends maps without being asked, so even an idle session depends on its host.
         let isAlwaysNeeded = link.openConnection == nil || link.peer?.entity.service == .monitor
-        guard link.connection != nil || link.host.isSilent,
+        guard link.connection != nil || link.host.isSilent || link.host.awaitsAnswer,
             link.host.beginCheck(of: link.session, isAlwaysNeeded: isAlwaysNeeded)
         else { return }
         guard let state = link.connection == nil ? .connecting : transportState(of: link.id) else {

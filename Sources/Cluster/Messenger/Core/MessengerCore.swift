@@ -39,6 +39,8 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
     private var isAcknowledgeTimerSet = false
     private var isLivenessTimerSet = false
     var isHostCheckScheduled = false
+    /// See `Messenger.reportsAllRefusals`.
+    package var reportsAllRefusals = false
     /// See `Messenger.deadHostSeconds`.
     public var deadHostSeconds = DaemonSettings().number(.deadHostTimeout)
 
@@ -118,6 +120,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
         guard let link = connections[id.key]?.link, case .initiator(let endpoint, let expected) = link.role else {
             preconditionFailure("\(id) was not dialed")
         }
+        link.host.reset()
         let service = expected?.service ?? .monitor
         guard let credential = authenticator?.credential(for: service, at: "\(endpoint)") else {
             guard isLocal else { throw refusal(of: endpoint, service) }

@@ -90,6 +90,16 @@ public final class Messenger<Handler: MessengerHandler> {
     /// True from such an interruption until the host answers again; also if it has never answered for that long.
     public func isHostSilent(_ session: SessionID) -> Bool { core.isHostSilent(session) }
 
+    /// Unless this is set, a refusal that follows silence counts as `Interruption.unreachable`. Monitors before
+    /// `ClusterFeature.brokenLinks` take any refusal for the end of a process.
+    package var reportsAllRefusals: Bool {
+        get { core.reportsAllRefusals }
+        set { core.reportsAllRefusals = newValue }
+    }
+
+    /// True if the host is silent, or if it answers but the session's messages keep getting lost.
+    package func isBlocked(_ session: SessionID) -> Bool { core.isBlocked(session) }
+
     /// What TCP knows about a session; nil if it does not use TCP now.
     public func transportState(of session: SessionID) -> TransportState? { core.transportState(of: session) }
 

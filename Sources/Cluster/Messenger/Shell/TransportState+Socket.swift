@@ -4,6 +4,7 @@ import Protocol
 extension TransportState {
     /// The offsets of 32-bit fields in Linux's `tcp_info`. The C library declares only the oldest ones.
     private enum Field: Int {
+        case segmentBytes = 16
         case unacknowledgedSegments = 24
         case unacknowledgedRetransmissions = 36
         case lastAcknowledgement = 56
@@ -27,7 +28,7 @@ extension TransportState {
         guard getsockopt(socket, CInt(IPPROTO_TCP), TCP_INFO, &info, &length) == 0 else { return nil }
         func value(_ field: Field) -> UInt32 { info[field.rawValue / 4] }
         self.init()
-        segmentsSent = value(.sentSegments)
+        (segmentsSent, segmentBytes) = (value(.sentSegments), value(.segmentBytes))
         // A busy host acknowledges late, so TCP also repeats segments that have arrived.
         let notLost = value(.duplicateSegments) &+ value(.unacknowledgedRetransmissions)
         segmentsRetransmitted = value(.retransmittedSegments) - min(notLost, value(.retransmittedSegments))

@@ -19,12 +19,16 @@ public struct FailureTimeouts: Hashable, Sendable {
     public var deadHostConfirmation: UInt64 = 350
     /// Like `reportLifetime`, for a report of a dead host.
     public var deadHostReportLifetime: UInt64 = 1000
+    /// Like `reportLifetime`, for a refused connection. Sessions try again within 2 s.
+    package var refusalLifetime: UInt64 = 3000
+    /// An OSD that runs sends the monitor a message in this time.
+    package var longestReportInterval: UInt64 = 1300
     /// An OSD that sends nothing to the monitor for this long is marked down.
     public var grace: UInt64 = 20_000
     /// An OSD whose session with the monitor broke is marked down unless it reconnects within this time. That is
     /// enough to find another monitor, even if some packets are lost.
     public var reconnect: UInt64 = 3000
-    /// If one OSD has reported another as failed for this long, and too few others agree, one of the two is marked
+    /// If one OSD has missed the heartbeats of another for this long, without other evidence, one of the two is marked
     /// down. This exceeds `grace`, so an OSD that is also silent to the monitor is marked down first.
     public var partitionTimeout: UInt64 = 25_000
     /// A daemon whose tick was this late was stalled, perhaps together with its peers. Their silence during that time

@@ -4,7 +4,7 @@ import Wire
 public struct OSDFailure: Hashable, Sendable {
     /// The reporter's reason.
     public enum Evidence: Hashable, Sendable {
-        /// The process no longer exists: its endpoint refuses connections. This proves that the OSD is down.
+        /// Its endpoint refuses connections. The OSD may be alive, behind a firewall or another machine with its address.
         case refused
         /// No heartbeat was answered for this many milliseconds. The OSD may be alive, so another OSD must report it
         /// too.

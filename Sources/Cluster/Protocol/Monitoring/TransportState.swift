@@ -6,6 +6,8 @@ public struct TransportState: Hashable, Sendable {
     public var segmentsRetransmitted: UInt32 = 0
     /// The smoothed round-trip time.
     public var roundTripMicroseconds: UInt32 = 0
+    /// The data in a segment of full size.
+    package var segmentBytes: UInt32 = 1448
     /// Set while data or a connection request waits for the peer's kernel: the milliseconds since its last
     /// acknowledgement, or `.max` without any. Data that waits because the peer's process does not read does not count.
     public var millisecondsWithoutAcknowledgement: UInt32?

@@ -16,6 +16,8 @@ public struct Heartbeat: Hashable, Sendable {
     public var isFull: Bool
     /// Set for a probe of the network, which grants no lease: the number of zeros that it and its reply carry.
     public var probeBytes: UInt16?
+    /// The number of zeros that an ordinary heartbeat and its reply carry. Needs `ClusterFeature.brokenLinks`.
+    package var padding: UInt16 = 0
 
     public init(isReply: Bool, stamp: UInt64, epoch: Epoch, lease: UInt32, isFull: Bool = false) {
         self.isReply = isReply
@@ -32,6 +34,7 @@ public struct Heartbeat: Hashable, Sendable {
         lease = try reader.readU32()
         isFull = reader.remaining > 0 ? try reader.readBool() : false
         if reader.remaining > 0 { probeBytes = UInt16(try reader.readBytes(atMost: Int(UInt16.max)).count) }
+        if reader.remaining > 0, try reader.readBool() { padding = probeBytes.take() ?? 0 }
     }
 
     public func encode(into writer: inout ByteWriter) {
@@ -39,16 +42,20 @@ public struct Heartbeat: Hashable, Sendable {
         writer.writeU64(stamp)
         writer.writeU32(epoch.rawValue)
         writer.writeU32(lease)
+        let zeros = probeBytes ?? (padding > 0 ? padding : nil)
         // Written only when it is true: a receiver that does not know this byte ends the session.
-        if isFull || probeBytes != nil { writer.writeBool(isFull) }
-        if let probeBytes { writer.writeBytes(Bytes([UInt8](repeating: 0, count: Int(probeBytes)))) }
+        if isFull || zeros != nil { writer.writeBool(isFull) }
+        guard let zeros else { return }
+        writer.writeBytes(Bytes(repeating: 0, count: Int(zeros)))
+        if probeBytes == nil { writer.writeBool(true) }
     }
 }
 
 /// A read lease that a member has granted to another OSD. That OSD may have served reads in an older interval. See
 /// `PGMessage.Body.info`.
 public struct LeasePromise: Hashable, Sendable {
-    /// The lease holder: a primary, or from `FormatLevel` 5 any member.
+    /// The lease holder: a primary, or from `FormatLevel` 5 any member. `OSDID.none` stands for a process that was
+    /// replaced without proof of its end.
     public var primary: OSDID
     /// The remaining time of the lease, in milliseconds.
     public var remaining: UInt32

@@ -24,8 +24,8 @@ import Wire
 ///   earlier attempt cannot be executed between requests of a newer one.
 ///
 /// While a PG has no primary, its requests wait, without a time limit. The requests in flight are limited in number and
-/// bytes; further ones are accepted and queued (`hasCapacity` shows when to pause). Each pool has its own queue and
-/// limits, so a PG that does not serve delays only its own pool. Urgent requests are not queued even there, because
+/// bytes; further ones are accepted and queued (`hasCapacity` shows when to pause). Each PG has its own queue and
+/// share, so a PG that does not serve delays only its own requests. Urgent requests are not queued even there, because
 /// those that keep a watch alive must get through.
 ///
 /// Requests may belong to several client instances, such as one for each open image: the cluster can blocklist one and
@@ -44,13 +44,15 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     var pools: ContiguousArray<PoolState> = []
     var requests: ContiguousArray<Request> = []
     private var freeRequests: ContiguousArray<Int32> = []
-    private var slots = NumberTable<Int32>()
+    private(set) var slots = NumberTable<Int32>()
     private(set) var nextRequestID: UInt64 = 1
     /// The total over all pools.
-    private var bytesInFlight = 0
+    private(set) var bytesInFlight = 0
     /// Client instances that a map, or an OSD, has reported as blocklisted. They stay here permanently, even after the
     /// blocklist entry expires: other clients have continued without them, so their state may be outdated.
-    private var fenced: Set<UInt64> = []
+    private(set) var fenced: Set<UInt64> = []
+    /// If true, only a map fences the client's own instance. So it serves again when its address leaves the blocklist.
+    package var outlastsBlockedAddress = false
     /// True when the client's own instance is blocklisted.
     public var isFenced: Bool { fenced.contains(client) }
     /// The tracked watches, by cookie.
@@ -59,7 +61,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     package var localOSDs: [OSDID] = []
     /// In stretch mode, the OSDs in the client's room. They answer the reads for which its host has no copy.
     package var roomOSDs: Set<OSDID> = []
-    /// The requests that one pool may have in flight, at most `ClientLimits.requestsInFlight`.
+    /// The requests that one PG may have in flight, at most `ClientLimits.requestsInFlight`.
     var window = ClientLimits.requestsInFlight
 
     /// The caller chooses `client` at random, never 0.
@@ -110,6 +112,10 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         var usesReplica = false
         var first: Int32 = -1
         var last: Int32 = -1
+        var requestsInFlight = 0
+        var bytesInFlight = 0
+        /// Cancelled reads that the primary may still hold. They count against this PG alone.
+        var cancelledReads = 0
 
         var isEmpty: Bool { first < 0 }
     }
@@ -121,8 +127,9 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         var pgs: ContiguousArray<PG>
         var requestsInFlight = 0
         var bytesInFlight = 0
-        /// Queued requests, oldest first.
-        var backlog: Deque<Submission> = []
+        /// The queued requests of each PG that has any, oldest first.
+        var backlogs: [Int: Deque<Submission>] = [:]
+        var queuedRequests = 0
     }
 
     /// A queued request.
@@ -132,7 +139,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         var pool: Int
         /// The object's name, or the seed of a PG for an operation on the PG itself.
         var name: ObjectName?
-        var seed: UInt32
+        var hash: UInt32
         var scope: SnapshotScope
         var steps: [ObjectOperation]
         var cost: Int
@@ -144,7 +151,8 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     public var inFlight: Int { slots.count }
     /// False while requests on the pool are queued: a caller with more than one request to submit should pause.
     public func hasCapacity(in slot: PoolSlot) -> Bool {
-        pools[slot.index].backlog.isEmpty && isWithinLimits(0, in: slot.index)
+        pools[slot.index].queuedRequests == 0 && pools[slot.index].requestsInFlight + slots.count + 2 <= 2 * window
+            && pools[slot.index].bytesInFlight + bytesInFlight <= 2 * ClientLimits.bytesInFlight
     }
 
     /// Notifications do not count, because they wait for other clients.
@@ -181,8 +189,8 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         assert(OperationRequest.excess(of: steps) == nil, "\(OperationRequest.excess(of: steps) ?? "")")
         startOrQueue(
             Submission(
-                client: instance ?? client, token: token, pool: slot.index, name: name, seed: 0, scope: scope,
-                steps: steps, cost: Self.cost(of: steps)), isUrgent: isUrgent)
+                client: instance ?? client, token: token, pool: slot.index, name: name,
+                hash: Map.hash(of: name), scope: scope, steps: steps, cost: Self.cost(of: steps)), isUrgent: isUrgent)
     }
 
     /// Submits an operation on a placement group itself, such as a listing; ENOENT if the PG does not exist.
@@ -192,24 +200,8 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     ) {
         startOrQueue(
             Submission(
-                client: client, token: token, pool: slot.index, name: nil, seed: seed, scope: scope, steps: [step],
+                client: client, token: token, pool: slot.index, name: nil, hash: seed, scope: scope, steps: [step],
                 cost: Self.baseCost))
-    }
-
-    /// Abandons a request whose reply is no longer awaited, so that it frees its capacity. If it was sent, it may still
-    /// be executed.
-    public func withdraw(_ token: RequestToken) {
-        if let slot = slots.values.first(where: { requests[Int($0)].token == token }) {
-            removeRequest(slot)
-        } else {
-            // The request is queued, usually as one of the oldest.
-            for pool in pools.indices {
-                guard let index = pools[pool].backlog.firstIndex(where: { $0.token == token }) else { continue }
-                pools[pool].backlog.remove(at: index)
-                break
-            }
-        }
-        drainBacklogs()
     }
 
     // MARK: Events
@@ -270,15 +262,16 @@ public final class Objecter<Environment: ObjecterEnvironment> {
             loop.wantRetry()
         case .done(Errno.blocklisted):
             let instance = requests[index].client
-            for token in removeBlocklistedRequests({ $0 == instance }) {
-                loop.completed(token, Self.failureReply(Errno.blocklisted))
-            }
+            let tokens = removeBlocklistedRequests { $0 == instance }
+            if instance == client, outlastsBlockedAddress, map?.isBlocklisted(client) == false { fenced.remove(client) }
+            for token in tokens { loop.completed(token, Self.failureReply(Errno.blocklisted)) }
             drainBacklogs()
         case .done:
-            let token = requests[index].token
+            let (token, pool, seed) = (requests[index].token, requests[index].pool, Int(requests[index].seed))
             removeRequest(slot)
+            pools[pool].pgs[seed].cancelledReads = 0
             loop.completed(token, reply)
-            drainBacklogs()
+            if pools[pool].queuedRequests > 0 { drainBacklog(pool, seed) }
         case .misdirected(let epoch):
             // If the request was resent under that map or a newer one, that attempt gets its own reply.
             guard epoch > requests[index].sentEpoch, let map else { return }
@@ -296,6 +289,10 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     /// True if a request of this client instance is in flight.
     func hasRequest(of instance: UInt64) -> Bool { slots.values.contains { requests[Int($0)].client == instance } }
 
+    func pools(withRequestsAt osd: OSDID) -> Set<PoolSlot> {
+        Set(slots.values.filter { requests[Int($0)].sentTo == osd }.map { PoolSlot(index: requests[Int($0)].pool) })
+    }
+
     /// Removes all requests of the client instances that are blocklisted now. Those that were sent may or may not have
     /// been executed; the queued ones will not be. Returns the tokens, to be answered with ESHUTDOWN.
     private func removeBlocklistedRequests(_ isBlocklisted: (UInt64) -> Bool) -> [RequestToken] {
@@ -311,68 +308,17 @@ public final class Objecter<Environment: ObjecterEnvironment> {
             .sorted { requests[Int($0)].number < requests[Int($1)].number }
         var tokens = sent.map { requests[Int($0)].token }
         for slot in sent { removeRequest(slot) }
-        for pool in pools.indices where pools[pool].backlog.contains(where: { isOver($0.client) }) {
-            tokens += pools[pool].backlog.filter { isOver($0.client) }.map(\.token)
-            pools[pool].backlog.removeAll { isOver($0.client) }
-        }
+        tokens += removeQueuedRequests { isOver($0.client) }
         for (instance, isOver) in known where isOver { fenced.insert(instance) }
         return tokens
     }
 
     // MARK: Taking requests
 
-    private func startOrQueue(_ submission: Submission, isUrgent: Bool = false) {
-        guard fenced.isEmpty || !fenced.contains(submission.client) else {
-            return loop.completed(submission.token, Self.failureReply(Errno.blocklisted))
-        }
-        let pool = submission.pool
-        let isNext =
-            isUrgent
-            ? pools[pool].requestsInFlight < window + ClientLimits.urgentRequests
-            : pools[pool].backlog.isEmpty && isWithinLimits(submission.cost, in: pool)
-        if isNext { return startRequest(submission) }
-        // Urgent requests are never queued: the next urgent one would overtake them.
-        guard !isUrgent, pools[pool].backlog.count < ClientLimits.requestsWaiting else {
-            return loop.completed(submission.token, Self.failureReply(Errno.tryAgain))
-        }
-        pools[pool].backlog.append(submission)
-    }
-
-    /// All pools share a budget of twice the limits. A pool's usage must not exceed the part of the budget that remains
-    /// free. So a single pool gets the full limits, other pools always find room, and the total stays below the budget.
-    private func isWithinLimits(_ cost: Int, in pool: Int) -> Bool {
-        let count = pools[pool].requestsInFlight
-        return count == 0
-            || (count + slots.count + 2 <= 2 * window
-                && pools[pool].bytesInFlight + bytesInFlight + 2 * cost <= 2 * ClientLimits.bytesInFlight)
-    }
-
-    /// Checks every pool, because a reply frees capacity for all of them.
-    private func drainBacklogs() {
-        for pool in pools.indices {
-            while let first = pools[pool].backlog.first, isWithinLimits(first.cost, in: pool) {
-                pools[pool].backlog.removeFirst()
-                startRequest(first)
-            }
-        }
-    }
-
-    private func startRequest(_ submission: Submission) {
-        // Access the pool in place, so that a request does not copy it.
-        guard let pgs = pools[submission.pool].pool?.groupCount,
-            submission.name != nil || submission.seed < pgs
-        else { return loop.completed(submission.token, Self.failureReply(Errno.noEntry)) }
-        let id = pools[submission.pool].id
-        let object: ObjectID
-        let seed: UInt32
-        if let name = submission.name {
-            object = ObjectID(pool: id, hash: Map.hash(of: name), name: name)
-            seed = Pool.stableModulo(object.hash, pgs)
-        } else {
-            // A hash equal to the seed maps to that PG, so this placeholder object addresses the PG.
-            object = ObjectID(pool: id, hash: submission.seed, name: ObjectName("group"))
-            seed = submission.seed
-        }
+    func startRequest(_ submission: Submission, in seed: UInt32) {
+        // A hash equal to the seed maps to that PG, so a placeholder object addresses the PG.
+        let object = ObjectID(
+            pool: pools[submission.pool].id, hash: submission.hash, name: submission.name ?? ObjectName("group"))
         let request = Request(
             number: nextRequestID, client: submission.client, token: submission.token, object: object,
             scope: submission.scope,
@@ -427,7 +373,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
                 removeRequest(request)
             }
             pools[index].pgs = []
-            return
+            return failed += removeQueuedRequests { $0.pool == index }
         }
         let wasSplit = pool.groupCount != pools[index].pool?.groupCount
         pools[index].pool = pool
@@ -462,6 +408,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
             }
             append(slot, toGroup: seed, of: index)
         }
+        redistributeBacklogs(index, failed: &failed)
         for seed in pools[index].pgs.indices where !pools[index].pgs[seed].isEmpty {
             pools[index].pgs[seed].resumesAt = resumesAt
             refreshTarget(index, seed)
@@ -502,6 +449,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     /// are no longer held back, because a different OSD may get them now.
     private func sendAll(_ pool: Int, _ seed: Int) {
         pools[pool].pgs[seed].holdsBack = false
+        pools[pool].pgs[seed].cancelledReads = 0
         guard let primary = readyPrimary(pool, seed) else { return markUnsent(pool, seed) }
         var slot = pools[pool].pgs[seed].first
         var last: UInt64 = 0
@@ -574,9 +522,11 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         requests[Int(slot)].previous = last
         if last >= 0 { requests[Int(last)].next = slot } else { pools[pool].pgs[seed].first = slot }
         pools[pool].pgs[seed].last = slot
+        pools[pool].pgs[seed].requestsInFlight += 1
+        pools[pool].pgs[seed].bytesInFlight += requests[Int(slot)].cost
     }
 
-    private func removeRequest(_ slot: Int32) {
+    func removeRequest(_ slot: Int32) {
         let request = requests[Int(slot)]
         let seed = Int(request.seed)
         if request.previous >= 0 {
@@ -589,6 +539,8 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         } else {
             pools[request.pool].pgs[seed].last = request.previous
         }
+        pools[request.pool].pgs[seed].requestsInFlight -= 1
+        pools[request.pool].pgs[seed].bytesInFlight -= request.cost
         if pools[request.pool].pgs[seed].isEmpty { pools[request.pool].pgs[seed].usesReplica = false }
         releaseSlot(slot)
     }
@@ -626,7 +578,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         return cost
     }
 
-    private static func failureReply(_ errno: Int32) -> OperationReply {
+    static func failureReply(_ errno: Int32) -> OperationReply {
         OperationReply(number: 0, outcome: .done(errno: errno))
     }
 }

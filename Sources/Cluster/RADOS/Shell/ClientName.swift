@@ -10,16 +10,9 @@ public enum ClientName {
     /// Identifies the boot and the PID namespace in which PIDs are valid: several hosts may have the same name, and so
     /// may containers. Empty when that cannot be determined.
     private static let scopeSuffix: String = {
-        var text = [UInt8](repeating: 0, count: 64)
-        let file = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { return "" }
-        defer { close(file) }
-        let boot = read(file, &text, 36)
-        guard boot == 36 else { return "" }
         var namespace = stat()
-        guard stat("/proc/self/ns/pid", &namespace) == 0 else { return "" }
-        let digits = String(
-            Checksum.crc32c(Bytes("\(namespace.st_ino) \(String(decoding: text[..<boot], as: UTF8.self))")), radix: 16)
+        guard let boot = BootID.current, stat("/proc/self/ns/pid", &namespace) == 0 else { return "" }
+        let digits = String(Checksum.crc32c(Bytes("\(namespace.st_ino) \(boot)")), radix: 16)
         return "." + String(repeating: "0", count: 8 - digits.count) + digits
     }()
 

@@ -88,7 +88,13 @@ public final class Cluster: Sendable {
         try? await loop.flatSubmit { state.value.stop() }.get()
     }
 
-    /// Lowers the number of requests that one pool may have in flight.
+    /// Lets the connection serve again when its address leaves the blocklist. It must keep no state of its own in the
+    /// cluster: the client instances of its images stay fenced.
+    package func outlastBlockedAddress() {
+        loop.execute { [state] in state.value.objecter.outlastsBlockedAddress = true }
+    }
+
+    /// Lowers the number of requests that one PG may have in flight.
     package func limitRequestsInFlight(to count: Int) {
         precondition((1...ClientLimits.requestsInFlight).contains(count))
         loop.execute { [state] in state.value.objecter.window = count }
@@ -475,6 +481,14 @@ public final class PoolChannel {
         }
         return name
     }
+
+    /// See `Objecter.cancel`.
+    package func cancel(where isAbandoned: (UInt64) -> Bool) -> Bool {
+        cluster.objecter.cancel { $0.owner == owner && isAbandoned($0.value) }
+    }
+
+    /// True while the pool's requests need an OSD that this client cannot reach, and another gateway may.
+    package var isCutOff: Bool { cluster.unreachable.isCutOff(from: slot) }
 
     /// See `Objecter.hasCapacity`.
     public var hasRoom: Bool { cluster.objecter.hasCapacity(in: slot) }

@@ -32,6 +32,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         var incarnation: UInt64
         /// Why the session has no connection; nil while it is connected.
         var error: String? = "no answer yet"
+        var isRefused = false
     }
 
     let loop: any EventLoop
@@ -71,6 +72,10 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     private var nextTimerID: UInt64 = 0
     private var ages = RequestAges()
     private var failures = RecentFailures()
+    private(set) var unreachable = UnreachableOSDs()
+    private var isSessionCheckScheduled = false
+    /// True if the last reply to a request of the client's own instance was ESHUTDOWN.
+    private var isShutOut = false
     private var isStopped = false
     /// The last report of the monitor client, for the error message when no monitor was found.
     private(set) var lastReport: String?
@@ -139,7 +144,13 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         if let index = oldest?.osd.map({ Int($0.rawValue) }), sessions.indices.contains(index) {
             oldest?.connectionError = sessions[index]?.error
         }
-        return ClientProblems(oldest: oldest, failures: failures.texts(now: Self.nowMilliseconds))
+        var texts = failures.texts(now: Self.nowMilliseconds)
+        if objecter.isFenced {
+            texts.append(RADOSError.text(Errno.blocklisted))
+        } else if isShutOut, map?.blockedAddresses.isEmpty == false {
+            texts.append("its address is on the blocklist: see `nacre osd blocklist ls`")
+        }
+        return ClientProblems(oldest: oldest, failures: texts)
     }
 
     // MARK: Requests
@@ -222,6 +233,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
             }
         }
         if token.owner == 0 {
+            isShutOut = reply.outcome == .done(errno: Errno.blocklisted)
             promises.removeValue(forKey: token.value)?.succeed(reply)
         } else {
             receivers[token.owner]?.received(reply, token: token.value)
@@ -242,7 +254,34 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         sessions[index] = OSDSession(id: id, endpoint: endpoint, incarnation: record.incarnation)
         while osds.count <= id.index { osds.append(nil) }
         osds[id.index] = osd
+        scheduleSessionCheck()
         return id
+    }
+
+    /// Reports the OSDs that cannot be reached, as long as any session lacks its connection.
+    private func scheduleSessionCheck() {
+        guard !isSessionCheckScheduled, !isStopped, map?.supports(.brokenLinks) == true else { return }
+        isSessionCheckScheduled = true
+        loop.assumeIsolated().scheduleTask(in: .milliseconds(UnreachableOSDs.checkMilliseconds)) { [weak self] in
+            guard let self, !isStopped else { return }
+            isSessionCheckScheduled = false
+            let blocked = sessions.indices.filter {
+                sessions[$0].map { $0.isRefused || self.messenger.isBlocked($0.id) } == true
+            }
+            let report = unreachable.update(
+                blocked.map { OSDID(Int32($0)) }, now: Self.nowMilliseconds, waiting: objecter.pools(withRequestsAt:))
+            if let report { send(report) }
+            if !unreachable.isEmpty || sessions.contains(where: { $0?.error != nil }) { scheduleSessionCheck() }
+        }
+    }
+
+    private func send(_ report: ReachabilityReport) {
+        sendCommand(
+            words: ReachabilityReport.words, arguments: [:], input: report.encoded,
+            timeoutMilliseconds: Int(ReachabilityReport.period)
+        ).assumeIsolated().whenSuccess { [self] reply in
+            if let reply = try? ReachabilityReport(decoding: reply.output) { unreachable.record(reply: reply) }
+        }
     }
 
     /// Ends sessions with daemon incarnations that the new map no longer has. The objecter resends their requests,
@@ -299,7 +338,9 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
 
     func opened(_ session: SessionID, peer: PeerIdentity, resumed: Bool) {
         if monitors.owns(session) { return monitors.opened(session, peer: peer, resumed: resumed) }
-        if let osd = osd(of: session) { sessions[Int(osd.rawValue)]?.error = nil }
+        guard let osd = osd(of: session) else { return }
+        sessions[Int(osd.rawValue)]?.error = nil
+        sessions[Int(osd.rawValue)]?.isRefused = false
     }
 
     func interrupted(_ session: SessionID, why: Interruption) {
@@ -310,7 +351,9 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         if monitors.owns(session) { return monitors.interrupted(session, why: why) }
         guard let osd = osd(of: session) else { return }
         sessions[Int(osd.rawValue)]?.error = "\(why)"
+        if why == .connectionRefused { sessions[Int(osd.rawValue)]?.isRefused = true }
         logger.debug("\(osd): \(why)")
+        scheduleSessionCheck()
     }
 
     func reset(_ session: SessionID) {
@@ -393,7 +436,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
 
     private func findLocalOSDs(in map: OSDMap) {
         let room = localHost.flatMap { Rooms(map)?.room(ofMachine: $0, in: map)?.osds } ?? []
-        objecter.roomOSDs = room.filter { map.osds[$0]?.slowStage == nil }
+        objecter.roomOSDs = room.filter { map.osds[$0].map { $0.slowStage == nil && !$0.isAvoided } == true }
         guard let localHost, map.supports(.replicaReads) else { return objecter.localOSDs = [] }
         objecter.localOSDs = map.osds.filter { $1.machine == localHost && $1.slowStage == nil }.map(\.key)
     }

@@ -32,6 +32,9 @@ struct DiskComparison {
     private static let seekTime = 20_000.0
     /// A sick disk that works on many requests at once has a moderate service time. Its latency must then be extreme.
     private static let parallel = (latency: 150_000.0, latencyFactor: 40.0, service: 3000.0, serviceFactor: 2.0)
+    /// Large and parallel requests hide the service time. A disk is then slow if nearly all its requests take this long,
+    /// although it has no more work than its peers.
+    private static let loaded = (latency: 90_000.0, usualLatency: 45_000.0, serviceFactor: 2.0, workFactor: 2.0)
     private static let minGroupSize = 3
 
     subscript(osd: OSDID) -> Suspicion? { entries[osd]?.suspicion }
@@ -51,6 +54,9 @@ struct DiskComparison {
     mutating func evaluate() {
         var groups: [Group: [LatencyReport.DiskTimes]] = [:]
         var workOfDrives: [[String]: Double] = [:]
+        let usualWork = Dictionary(grouping: entries.values, by: \.group).mapValues {
+            $0.map(\.report.work).sorted()[$0.count / 2]
+        }
         for entry in entries.values {
             if let usual = entry.report.usual { groups[entry.group, default: []].append(usual) }
             if let drive = entry.drive, let times = entry.report.disk, times.latency >= Self.minLatency {
@@ -61,7 +67,10 @@ struct DiskComparison {
         for (osd, entry) in entries where entry.isNew {
             let hasPeers = entry.suspicion.isSlow || groups[entry.group, default: []].count >= Self.minGroupSize
             let work = entry.drive.flatMap { workOfDrives[$0] }
-            entries[osd]?.suspicion.add(Self.observe(entry, hasPeers ? medians[entry.group] : nil, workOfDrive: work))
+            entries[osd]?.suspicion.add(
+                Self.observe(
+                    entry, hasPeers ? medians[entry.group] : nil, workOfDrive: work,
+                    usualWork: usualWork[entry.group] ?? 0))
             entries[osd]?.isNew = false
         }
     }
@@ -71,7 +80,9 @@ struct DiskComparison {
         return .init(latency: all.map(\.latency).sorted()[middle], service: all.map(\.service).sorted()[middle])
     }
 
-    private static func observe(_ entry: Entry, _ median: LatencyReport.DiskTimes?, workOfDrive: Double?)
+    private static func observe(
+        _ entry: Entry, _ median: LatencyReport.DiskTimes?, workOfDrive: Double?, usualWork: UInt32
+    )
         -> Suspicion.Observation
     {
         guard let times = entry.report.disk else { return .unclear }
@@ -87,8 +98,14 @@ struct DiskComparison {
         let isSlowInParallel =
             latency >= max(parallel.latency, parallel.latencyFactor * Double(median.latency))
             && service > max(parallel.service, parallel.serviceFactor * Double(median.service))
-            // The peers' times may be those of their journals.
-            && !(hardware.isRotational && hardware.hasSeparateJournal)
-        return isSlow || isSlowInParallel ? .slow(.disk(latency: times.latency, peers: median.latency)) : .fast
+        let usual = Double(entry.report.usual?.latency ?? 0)
+        let isSlowUnderLoad =
+            latency >= loaded.latency && usual >= max(loaded.usualLatency, factor * Double(median.latency))
+            && service > loaded.serviceFactor * Double(median.service)
+            && workOfDrive ?? Double(entry.report.work) <= loaded.workFactor * Double(usualWork)
+        // The peers' times may be those of their journals.
+        let isComparable = !(hardware.isRotational && hardware.hasSeparateJournal)
+        guard isSlow || isComparable && (isSlowInParallel || isSlowUnderLoad) else { return .fast }
+        return .slow(.disk(latency: times.latency, peers: median.latency))
     }
 }

@@ -39,10 +39,11 @@ package struct Suspicion: Hashable {
     }
 }
 
-/// How a disk or a link is slow.
+/// How a disk, a link or a machine is slow.
 package enum SlowSymptom: Hashable {
     /// The latency of a disk and that of its peers, in microseconds.
     case disk(latency: UInt32, peers: UInt32)
+    case stalls(percent: UInt8)
     case packetLoss(share: Double)
     case delay(milliseconds: UInt32)
 }

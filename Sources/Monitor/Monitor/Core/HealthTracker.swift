@@ -119,7 +119,9 @@ extension MonitorCore {
         guard health.isDue(now: now, pgs: map.pools.values.reduce(0) { $0 + Int($1.groupCount) }) else { return }
         let report = view.health
         for (level, text) in health.update(to: report) { health.enqueue(makeLogLine(text, level), now: now) }
-        for code in health.expiredMutes(records.mutes, report, now: process.wallSeconds) { submitChange(.unmute(code)) }
+        for code in health.expiredMutes(records.mutes, report, now: view.clocks.lowerBound) {
+            submitChange(.unmute(code))
+        }
         if health.hasOverdueLines(now: now) { submitChange(.lines) }
         if usage.recordSample(view), map.supports(.usageHistory) { submitChange(.usage) }
     }
@@ -128,7 +130,7 @@ extension MonitorCore {
     func audit(_ request: CommandRequest, by id: SessionID, _ reply: CommandReply, _ draft: inout MapDraft) {
         // That command has written its line. The daemon's log keeps it when the channel has dropped it.
         if request.words == AuditEntry.words { return process.logNotice(reply.message) }
-        guard !Self.isReport(request), let command = AuditedCommand(request), let peer = sessions[id]?.peer else {
+        guard !request.isReport, let command = AuditedCommand(request), let peer = sessions[id]?.peer else {
             return
         }
         var line = makeLogLine(command.text(by: peer, reply), .info)

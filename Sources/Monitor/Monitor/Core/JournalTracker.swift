@@ -3,13 +3,19 @@ import ClusterState
 import Protocol
 import Wire
 
-/// Decides when to store the journal positions of all OSDs.
+/// Decides when to store the journal positions of all OSDs, and whether a lower position is only a late report.
 struct JournalTracker {
     private var nextDueTime: UInt64
     /// The earliest time at which another epoch may carry the positions. Storing them with every epoch could cost more
     /// than the epochs themselves.
     private var nextPiggybackTime: UInt64 = 0
 
+    /// The session in which each OSD has reported its highest position, and when.
+    private var newest: [OSDID: (session: SessionID, time: UInt64)] = [:]
+    private var suspected: [OSDID: (incarnation: OSDIncarnation, since: UInt64)] = [:]
+
+    /// A session that is in use reports within this time.
+    private static let reportMilliseconds: UInt64 = 2000
     private static let intervalMilliseconds: UInt64 = 3_600_000
     /// The minimum interval between epochs that carry the positions, in milliseconds per OSD. So a small cluster stores
     /// them with every epoch.
@@ -30,6 +36,39 @@ struct JournalTracker {
         guard now >= nextPiggybackTime else { return false }
         nextPiggybackTime = now + min(UInt64(osds) * Self.pauseMillisecondsPerOSD, Self.longestPause)
         return true
+    }
+
+    mutating func recordNewest(of osd: OSDID, in session: SessionID, now: UInt64) {
+        if newest[osd]?.session == session { suspected[osd] = nil }
+        newest[osd] = (session, now)
+    }
+
+    /// Handles a lower position. A session that was stuck on its way may reach the leader after its successor. So while
+    /// another session may still be in use, this returns false, and the verdict waits for its next report.
+    mutating func confirmsRollback(of osd: OSDIncarnation, in session: SessionID, now: UInt64) -> Bool {
+        guard let (other, time) = newest[osd.id], other != session, now < time + Self.reportMilliseconds else {
+            return true
+        }
+        suspected[osd.id] = suspected[osd.id] ?? (osd, time)
+        return false
+    }
+
+    /// A machine that was rolled back soon passes its former position.
+    func isSuspected(_ osd: OSDID, in session: SessionID) -> Bool {
+        suspected[osd] != nil && newest[osd]?.session != session
+    }
+
+    mutating func takeConfirmedRollbacks(now: UInt64) -> [OSDIncarnation] {
+        let confirmed = suspected.values.filter { now >= $0.since + Self.reportMilliseconds }.map(\.incarnation)
+        for osd in confirmed { suspected[osd.id] = nil }
+        return confirmed.sorted()
+    }
+}
+
+extension FailureDetector.Verdict {
+    /// The OSD's process is alive, so its peers must wait until its leases have expired.
+    static func rolledBack(_ osd: OSDIncarnation) -> Self {
+        Self(incarnation: osd, reason: "its machine was rolled back to an earlier state", isFromOSD: true)
     }
 }
 
@@ -55,18 +94,15 @@ extension MonitorCore {
     ///
     /// Must not be called for reports that may be late. Below level 2, boots do not carry the journal position, so the
     /// OSD would go down repeatedly.
-    func isRolledBack(_ incarnation: OSDIncarnation, _ statistics: OSDStatistics) -> Bool {
+    func isRolledBack(_ incarnation: OSDIncarnation, _ statistics: OSDStatistics, in session: SessionID) -> Bool {
         guard map.supports(.rollbackDetection) else { return false }
         let reported = watch.reports[incarnation.id]?.statistics.journalEnd ?? 0
         let known = max(reported, records.journalEnd(of: incarnation.id) ?? 0)
-        guard statistics.journalEnd > 0, statistics.journalEnd < known else { return false }
-        // The OSD's process is alive, so its peers must wait until its leases have expired.
-        submitChange(
-            .down(
-                .init(
-                    incarnation: incarnation, reason: "its machine was rolled back to an earlier state", isFromOSD: true
-                )
-            ))
+        guard statistics.journalEnd > 0 else { return false }
+        guard statistics.journalEnd < known else { return journals.isSuspected(incarnation.id, in: session) }
+        if journals.confirmsRollback(of: incarnation, in: session, now: process.nowMilliseconds) {
+            submitChange(.down(.rolledBack(incarnation)))
+        }
         return true
     }
 

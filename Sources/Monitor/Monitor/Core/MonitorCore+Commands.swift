@@ -7,12 +7,18 @@ extension MonitorCore {
         let reply: CommandReply
         // Every client that may connect may read its own settings.
         if request.words == Self.followConfigCommand { return subscribeToSettings(request, from: session) }
-        if let known = sessions.key(of: request.number, from: session).flatMap(sessions.cachedReply) {
+        if request.words == ExitNotice.words {
+            reply = recordExit(request, from: session)
+        } else if let known = sessions.key(of: request.number, from: session).flatMap(sessions.cachedReply) {
             reply = known
-        } else if let refusal = sessions[session].flatMap({ denial(to: request, by: $0.peer) }) {
+        } else if let refusal = sessions[session].flatMap({
+            CommandRights(map: map, records: records).denial(to: request, by: $0.peer)
+        }) {
             reply = CommandReply(number: request.number, errno: refusal.errno, message: Text.truncated(refusal.message))
         } else if request.words == ServiceReport.words {
             reply = recordServiceReport(request)
+        } else if request.words == ReachabilityReport.words {
+            reply = recordReachability(request, from: session)
         } else if request.words == DaemonReport.words {
             reply = recordDaemonReport(request)
         } else if request.words == MetadataBeacon.words {

@@ -5,12 +5,6 @@ extension MonitorCore {
     /// The command with which gateways report.
     static var gatewayReportCommand: [String] { ["gateway", "report"] }
 
-    /// True for the reports of gateways, and those of crashes. They need no write permission, because gateways' keys are
-    /// only for images, and they are not audited.
-    static func isReport(_ request: CommandRequest) -> Bool {
-        [gatewayReportCommand, ScheduleReport.words, ["crash", "post"]].contains(request.words)
-    }
-
     /// True for requests that hosts repeat every few seconds. Caching their replies would evict all others.
     static func isPeriodicRequest(_ request: CommandRequest) -> Bool {
         [gatewayReportCommand, ScheduleReport.words, takeLockCommand, ["host", "keys"]].contains(request.words)

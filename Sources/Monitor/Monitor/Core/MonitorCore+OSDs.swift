@@ -3,7 +3,7 @@ import ClusterState
 import Protocol
 import Wire
 
-/// Handles OSD boots, failure reports and statistics.
+/// Handles OSD boots and statistics.
 extension MonitorCore {
     /// True when a peer knows an epoch that this monitor does not have. No epoch is published before it is stored and
     /// has become `map`, so the store must be an older copy. New epochs would reuse known numbers, and no OSD would get
@@ -54,12 +54,12 @@ extension MonitorCore {
         }
         if record.isUp, record.incarnation == boot.incarnation { return true }
         if record.isUp {
-            // On one host, only one process at a time can open a disk, so the previous incarnation has ended. Another
-            // host may have a copy of the disk, so a live incarnation is not replaced.
-            let hasEnded = record.endpoint?.host == boot.endpoint.host
+            // Another host may have a copy of the disk, even at the same address, so a live incarnation is not replaced.
+            let hasEnded = record.isSucceeded(by: boot.incarnation, at: boot.endpoint)
             let now = process.nowMilliseconds,
                 incarnation = OSDIncarnation(id: boot.id, incarnation: record.incarnation)
-            guard hasEnded || failureDetector.isSilent(incarnation, now: now) else {
+            let mayHaveRebooted = record.endpoint?.host == boot.endpoint.host && !sessions.isConnected(incarnation)
+            guard hasEnded || mayHaveRebooted || failureDetector.isSilent(incarnation, failureContext) else {
                 duplicateOSDs.record(boot, now: now)
                 return true
             }
@@ -72,7 +72,9 @@ extension MonitorCore {
         }
         // The OSD will ask again.
         if draft.map.flags.contains(.noUp) || record.isSetAside(incarnation: boot.incarnation) { return true }
-        guard arbiter.admitsBoot(of: boot.id, now: process.nowMilliseconds) else { return true }
+        guard arbiter.admitsBoot(of: boot.id, now: process.nowMilliseconds),
+            record.incarnation != boot.incarnation || failureDetector.admitsBoot(of: boot.id, failureContext)
+        else { return true }
         // The OSD has not received all maps yet. If it came up now, its peers would have to wait until it has caught
         // up. The OSD repeats its boot request. Every new epoch sends it several maps, so it catches up however fast
         // the map changes.
@@ -113,42 +115,6 @@ extension MonitorCore {
         process.send(.bootRefused(reason), to: session)
     }
 
-    /// Sets the temporary acting set (`pg_temp`) that a primary requests. The primary asks again if the map has
-    /// changed.
-    func preparePGTemp(_ request: ActingRequest, by incarnation: OSDIncarnation, _ draft: inout MapDraft) {
-        let map = draft.map
-        guard map.incarnation(of: incarnation.id) == incarnation, let pool = map.pools[request.pg.pool],
-            request.pg.seed < pool.groupCount,
-            request.osds.count <= pool.copyCount, Set(request.osds).count == request.osds.count,
-            request.osds.allSatisfy({ map.isUp($0) }), map.exceptions.temporary[request.pg] ?? [] != request.osds,
-            map.placement(of: request.pg).primary == incarnation.id
-        else { return }
-        var changes = PGExceptions()
-        changes.temporary[request.pg] = request.osds
-        draft.set(changes)
-    }
-
-    /// Records a failure report, and checks whether the reported OSD must be marked down.
-    func handleFailureReport(_ failure: OSDFailure) {
-        let incarnation = OSDIncarnation(id: failure.target, incarnation: failure.incarnation)
-        let now = process.nowMilliseconds
-        switch failure.evidence {
-        case .refused:
-            failureDetector.ended(incarnation, "its process has ended: its port refuses \(failure.reporter)", now: now)
-        case .silent: failureDetector.recordFailureReport(failure, now: now)
-        }
-        checkFailure(incarnation)
-    }
-
-    /// Queues marking an incarnation down if the evidence shows that it is dead.
-    func checkFailure(_ incarnation: OSDIncarnation) {
-        let now = process.nowMilliseconds
-        let verdict = failureDetector.verdict(on: incarnation, map, now: now) {
-            arbiter.admits($0, reporters: $1, view)
-        }
-        if let verdict { submitChange(.down(verdict)) }
-    }
-
     /// Marks out an OSD that has been down for too long, unless that would leave a whole failure domain, or the
     /// cluster, without an OSD that is in.
     func prepareMarkOut(_ incarnation: OSDIncarnation, _ draft: inout MapDraft) {
@@ -168,20 +134,21 @@ extension MonitorCore {
     func record(_ statistics: OSDStatistics, from session: SessionID) {
         recordDiskReport(statistics)
         guard statistics.diskFault == nil else { return }
-        watch.slowOSDs.record(statistics, in: map, hadSlowLink: records.hadSlowLink)
+        watch.slowOSDs.record(statistics, in: map, now: process.nowMilliseconds, hadSlowLink: records.hadSlowLink)
         if statistics.takesKey, sessions.markAcceptsKeys(session) { sendKey(to: session) }
         advanceKeyHandover(of: statistics.id, in: session, statistics)
         let incarnation = OSDIncarnation(id: statistics.id, incarnation: statistics.incarnation)
         guard let osd = map.osds[statistics.id], osd.incarnation == statistics.incarnation else { return }
-        if osd.isUp || osd.slowStage == .setAside { sessions.setIncarnation(session, statistics.incarnation) }
+        sessions.setIncarnation(session, statistics.incarnation)
+        watch.links.record(statistics, now: process.nowMilliseconds)
         guard osd.isUp else { return }
+        guard !sessions.isLatest(session) || !isRolledBack(incarnation, statistics, in: session) else { return }
         var statistics = statistics
-        if sessions.isLatest(session) {
-            guard !isRolledBack(incarnation, statistics) else { return }
-        } else {
-            let known = watch.reports[incarnation.id]?.statistics.journalEnd ?? 0
-            statistics.journalEnd = max(statistics.journalEnd, known)
+        let known = watch.reports[incarnation.id]?.statistics.journalEnd ?? 0
+        if statistics.journalEnd >= known {
+            journals.recordNewest(of: statistics.id, in: session, now: process.nowMilliseconds)
         }
+        if !sessions.isLatest(session) { statistics.journalEnd = max(statistics.journalEnd, known) }
         failureDetector.recordAlive(incarnation, now: process.nowMilliseconds)
         watch.record(statistics, now: process.nowMilliseconds)
         if statistics.groups.contains(where: { $0.state.contains(.premerge) }) { continueMerging() }
@@ -191,5 +158,21 @@ extension MonitorCore {
         guard let machine = statistics.machine else { return }
         let isElsewhere = statistics.storeLocation.map { $0 != records.storeLocation(of: incarnation.id) } ?? false
         if isElsewhere || machine != map.osds[incarnation.id]?.machine { submitChange(.machine(incarnation, machine)) }
+    }
+}
+
+extension MapDraft {
+    /// Sets the temporary acting set (`pg_temp`) that a primary requests. The primary asks again if the map has
+    /// changed.
+    mutating func setPGTemp(_ request: ActingRequest, by incarnation: OSDIncarnation) {
+        guard map.incarnation(of: incarnation.id) == incarnation, let pool = map.pools[request.pg.pool],
+            request.pg.seed < pool.groupCount,
+            request.osds.count <= pool.copyCount, Set(request.osds).count == request.osds.count,
+            request.osds.allSatisfy({ map.isUp($0) }), map.exceptions.temporary[request.pg] ?? [] != request.osds,
+            map.placement(of: request.pg).primary == incarnation.id
+        else { return }
+        var changes = PGExceptions()
+        changes.temporary[request.pg] = request.osds
+        set(changes)
     }
 }

@@ -73,6 +73,8 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         case out(OSDIncarnation)
         /// Slow OSDs may change their stage.
         case slowOSDs
+        /// Exactly these OSDs should not be primaries.
+        case avoid(Set<OSDID>)
         case acting(OSDIncarnation, ActingRequest)
         /// All PGs of a pool have trimmed these snapshots.
         case trimmed(PoolID, SnapIntervals)
@@ -157,7 +159,8 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         leaderSince = environment.wallSeconds
         lastTick = environment.nowMilliseconds
         watch = OSDTracker(map, now: lastTick)
-        failureDetector = FailureDetector(map, now: lastTick, times: times.failureTimeouts)
+        watch.links.times = times.failureTimeouts
+        failureDetector = FailureDetector(map, now: lastTick)
         gateways = GatewayTracker(now: lastTick)
         metadataServers = MetadataServerTracker(now: lastTick)
         metadataRelay.fileSystems = records.fileSystems
@@ -183,6 +186,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         // The OSD may already have a newer session. In that case, the old session ends a minute later.
         if !sessions.isConnected(incarnation) {
             failureDetector.recordSessionLost(incarnation, now: process.nowMilliseconds)
+            checkFailure(incarnation)
         }
     }
 
@@ -224,8 +228,8 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
                 return refuse(session, "a report of \(failure.reporter)")
             }
             // A reporter that is about to go down may itself be at fault.
-            guard let reporter = map.osds[failure.reporter], reporter.isUp, failure.target != failure.reporter,
-                proposed?.map.isUp(failure.reporter) != false,
+            guard let reporter = map.osds[failure.reporter], failure.target != failure.reporter,
+                !reporter.isUp || proposed?.map.isUp(failure.reporter) != false,
                 session.osdIncarnation.map({ $0 == reporter.incarnation }) ?? true
             else { return }
             handleFailureReport(failure)
@@ -233,7 +237,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             guard session.peer.osd == failure.reporter else {
                 return refuse(session, "a report of \(failure.reporter)")
             }
-            failureDetector.withdraw(failure)
+            watch.links.withdraw(failure)
         case .alive(let osd, let incarnation, let epoch):
             guard session.peer.osd == osd else { return refuse(session, "a liveness report for \(osd)") }
             guard !detectLostEpoch(epoch, knownBy: session.peer, id) else { return }
@@ -246,9 +250,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             proposeQueuedChanges()
         case .leaving(let osd, let incarnation):
             guard session.peer.osd == osd else { return refuse(session, "a shutdown notice for \(osd)") }
-            let incarnation = OSDIncarnation(id: osd, incarnation: incarnation)
-            failureDetector.ended(incarnation, "it stopped", isFromOSD: true, now: process.nowMilliseconds)
-            checkFailure(incarnation)
+            recordEnd(of: OSDIncarnation(id: osd, incarnation: incarnation), "it stopped", isFromOSD: true)
         case .statistics(let statistics):
             guard session.peer.osd == statistics.id else {
                 return refuse(session, "statistics of \(statistics.id)")
@@ -270,13 +272,16 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         let wasHeldUp = now - lastTick >= times.failureTimeouts.heldUp
         if wasHeldUp { failureDetector.resetTimeouts(now: now) }
         metadataServers.tick(now: now, wasHeldUp: wasHeldUp)
-        failureDetector.times = times.failureTimeouts.detectingDeadHosts(after: records.deadHostSeconds)
+        watch.links.times = times.failureTimeouts.detectingDeadHosts(after: records.deadHostSeconds)
+        watch.links.expire(now: now, wasHeldUp: wasHeldUp)
         lastTick = now
         watch.tick(now: now)
         // All OSDs that are found dead at this tick go down in one epoch.
-        let verdicts = failureDetector.verdicts(map, now: now) { arbiter.admits($0, reporters: $1, view) }
+        let verdicts = failureDetector.verdicts(failureContext) { arbiter.admits($0, reporters: $1, view) }
         let rooms = arbiter.tick(view, sessions)
         for verdict in verdicts + rooms.verdicts { enqueue(.down(verdict)) }
+        for osd in journals.takeConfirmedRollbacks(now: now) { enqueue(.down(.rolledBack(osd))) }
+        if let osds = changedAvoidedPrimaries() { enqueue(.avoid(osds)) }
         if rooms.isSurvivorOutdated { enqueue(.survivingRoom) }
         for osd in watch.downTooLong(map, now: now, after: downOut, except: arbiter.osdsKeptIn(map)) {
             enqueue(.out(osd))
@@ -438,18 +443,9 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         case .out(let incarnation):
             prepareMarkOut(incarnation, &draft)
             return true
-        case .down(let verdict):
-            guard verdict.isFromOSD || !draft.map.flags.contains(.noDown) else { return true }
-            let osd = verdict.incarnation.id
-            if draft.settled.contains(osd) { return false }
-            guard var record = draft.map.osds[osd], draft.map.incarnation(of: osd) == verdict.incarnation else {
-                return true
-            }
-            record.markDown(in: draft.epoch, isDead: verdict.isCertain)
-            draft.updateOSD(osd, record)
-            recordJournalEnd(of: osd, &draft)
-            let reason = draft.records.diskProblem(of: osd) ?? verdict.reason
-            logEvent("\(osd) is marked down in epoch \(draft.epoch): \(reason)", .warning, &draft)
+        case .down(let verdict): return prepareMarkDown(verdict, &draft)
+        case .avoid(let osds):
+            prepareAvoidedPrimaries(osds, &draft)
             return true
         case .slowOSDs:
             for line in SlowOSDPolicy(view).apply(to: &draft) { logEvent(line.text, line.level, &draft) }
@@ -458,7 +454,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             }
             return true
         case .acting(let incarnation, let request):
-            preparePGTemp(request, by: incarnation, &draft)
+            draft.setPGTemp(request, by: incarnation)
             return true
         case .expireBlocklist:
             let now = view.clocks.lowerBound

@@ -147,7 +147,7 @@ final class MonitorQuorum {
             guard isMember || isReady else { return nil }
             return QuorumMember(
                 monitor: monitor, isMember: isMember, isReady: isReady, leads: core.leader == id,
-                clockSkew: isMe ? 0 : sessions.skew[monitor.number] ?? 0,
+                clockSkew: isMe ? 0 : sessions.skew(of: monitor, process),
                 release: isMe ? Release.name : sessions.releases[monitor.number],
                 level: isMe ? .newest : sessions.levels[monitor.number], diskFree: sessions.free[monitor.number],
                 copies: sessions.endpoints(of: id, now: process.nowMilliseconds),
@@ -177,6 +177,7 @@ final class MonitorQuorum {
     func tick() -> [SessionID] {
         let ended = sessions.updateOutgoingSessions(map.monitors, others: joiningMonitors, process)
         sessions.resendHelloIfDue(process)
+        if map.supports(.brokenLinks) { sessions.sendPaddingIfDue(process) }
         // A sole voter has no other monitor to hand over to. A leader that must not serve would block the others too.
         let isWriting = writes.first.map { process.nowMilliseconds < $0 + Self.diskHangTimeout } ?? true
         core.isFit = denial == nil && (isWriting || core.state.members?.ids.count == 1)

@@ -19,6 +19,10 @@ enum QuorumMessage {
     /// The sender withdraws all clients that it forwarded to the receiver. This is also the reply to `forgotten`, after
     /// which new clients are forwarded.
     case takenBack
+    /// Fills a jumbo frame, so that a monitor behind a wrong MTU leaves the quorum. Needs `ClusterFeature.brokenLinks`.
+    case padding
+
+    private static let paddingBytes = 9000
 }
 
 /// An event of a session with an OSD or client.
@@ -57,6 +61,9 @@ extension QuorumMessage {
                 message.encode(into: &writer)
             case .forgotten: writer.writeU8(5)
             case .takenBack: writer.writeU8(6)
+            case .padding:
+                writer.writeU8(7)
+                writer.writeRaw(Bytes(repeating: 0, count: Self.paddingBytes))
             }
         }
     }
@@ -76,6 +83,9 @@ extension QuorumMessage {
         case 4: self = .reply(SessionID(try reader.readU64()), try MonitorMessage(from: &reader))
         case 5: self = .forgotten
         case 6: self = .takenBack
+        case 7:
+            _ = try reader.readRaw(Self.paddingBytes)
+            self = .padding
         case let kind: throw WireError("unknown quorum message of kind \(kind)")
         }
         try reader.expectEnd()

@@ -270,6 +270,7 @@ package final class QuorumMonitor {
         case .reply(let client, let message):
             if clients.route == .leader(session), clients.isKnown(client) { process.send(message, to: client) }
             return
+        case .padding: return
         case .forgotten:
             if clients.route == .leader(session) {
                 switchRoute(to: .nowhere)

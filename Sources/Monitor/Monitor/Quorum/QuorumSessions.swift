@@ -9,7 +9,7 @@ struct QuorumSessions {
     /// What the other monitors have reported about themselves, by ID.
     private(set) var known: [UInt32: MonitorRecord] = [:]
     /// How many seconds each monitor's clock is ahead of ours.
-    private(set) var skew: [UInt32: Int64] = [:]
+    private var skews: [UInt32: (seconds: Int64, ownOffset: Int64)] = [:]
     /// Each monitor's release.
     private(set) var releases: [UInt32: String] = [:]
 
@@ -32,6 +32,7 @@ struct QuorumSessions {
     /// arrived.
     private var incarnations: [SessionID: Incarnation] = [:]
     private var lastHelloTime: UInt64 = 0
+    private var lastPaddingTime: UInt64 = 0
     /// Sessions that were ended because the monitor was removed. From time to time, this monitor connects again to see
     /// who listens there now.
     private var removedSessions: Set<SessionID> = []
@@ -51,6 +52,7 @@ struct QuorumSessions {
     private static let heartbeatTimeout: UInt64 = 1000
     /// Milliseconds between two `hello` messages.
     private static let helloInterval: UInt64 = 10_000
+    private static let paddingInterval: UInt64 = 2000
 
     init(me: MonitorRecord, contacts: [Endpoint]) {
         self.me = me
@@ -96,6 +98,14 @@ struct QuorumSessions {
         removedSessions = []
         free[me.number] = process.diskFree
         for session in connected.sorted() { process.send(makeHello(process), to: session, level(of: session)) }
+    }
+
+    mutating func sendPaddingIfDue(_ process: any MonitorProcess) {
+        guard process.nowMilliseconds >= lastPaddingTime + Self.paddingInterval else { return }
+        lastPaddingTime = process.nowMilliseconds
+        for session in connected.sorted() where level(of: session).supports(.brokenLinks) {
+            process.send(.padding, to: session)
+        }
     }
 
     mutating func opened(_ session: SessionID, _ peer: MonitorPeer, _ process: any MonitorProcess) {
@@ -149,10 +159,22 @@ struct QuorumSessions {
         releases[monitor.number] = release
         free[monitor.number] = diskFree
         levels[monitor.number] = level(of: session)
-        skew[monitor.number] = Int64(clamping: wallSeconds) - Int64(clamping: process.wallSeconds)
+        let skew = Int64(clamping: wallSeconds) - Int64(clamping: process.wallSeconds)
+        skews[monitor.number] = (skew, Self.clockOffset(of: process))
         peers[session] = MemberID(monitor.number)
         incarnations[session]?.endpoint = monitor.endpoint
         return true
+    }
+
+    /// How many seconds another monitor's clock is ahead. This monitor's own clock may have been set since the greeting.
+    func skew(of monitor: MonitorRecord, _ process: any MonitorProcess) -> Int64 {
+        guard let (seconds, offset) = skews[monitor.number] else { return 0 }
+        let step = Self.clockOffset(of: process) - offset
+        return abs(step) < 2 ? seconds : seconds &- step
+    }
+
+    private static func clockOffset(of process: any MonitorProcess) -> Int64 {
+        Int64(clamping: process.wallSeconds) - Int64(process.nowMilliseconds / 1000)
     }
 
     func level(of session: SessionID) -> FormatLevel { sessionLevels[session] ?? .oldest }

@@ -126,6 +126,8 @@ package enum ClusterCommands {
         "schedule report": .change(ScheduleCommands.handleReport),
         CrashReport.postCommand: .change(CrashCommands.post),
         "daemon report": .read(ServiceCommands.report),
+        "client unreachable": .read(ServiceCommands.report),
+        "osd exited": .read(ServiceCommands.report),
         "mds beacon": .read(ServiceCommands.report),
         "mds call": .read(ServiceCommands.report),
         "service report": .read(ServiceCommands.report),

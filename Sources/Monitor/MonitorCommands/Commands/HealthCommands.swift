@@ -54,7 +54,7 @@ enum HealthCommands {
         draft.setMute(
             code,
             to: HealthMute(
-                code: code, end: seconds.map { view.wallSeconds + $0 } ?? 0, isSticky: isSticky,
+                code: code, end: seconds.map { view.clocks.upperBound + $0 } ?? 0, isSticky: isSticky,
                 summary: check?.summary.message ?? "", count: UInt64(check?.summary.count ?? 0)))
         return CommandResult("")
     }

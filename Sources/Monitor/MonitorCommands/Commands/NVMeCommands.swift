@@ -14,33 +14,62 @@ enum NVMeCommands {
     ]
 
     struct List: ClusterCommand {
+        struct Path: Codable {
+            var gateway: String
+            var state: String
+        }
+
+        struct Disk: Codable {
+            var uuid: String
+            /// Nil while the disk has no path.
+            var image: String?
+            var paths: [Path]
+        }
+
         struct Line: Codable {
             var host: String
             var numKeys: Int
+            /// Nil in the reply of an older monitor.
+            var disks: [Disk]?
         }
 
         typealias Reply = [Line]
         static let entry = CommandEntry(
-            "nvme ls", "Show the hosts that were admitted or have a key.", aliases: ["list"],
-            .read { view, _ in CommandResult(view.records.nvmeHosts.map { Line(host: $0.nqn, numKeys: $0.numKeys) }) })
+            "nvme ls", "Show the hosts that were admitted or have a key, with their disks and paths.",
+            aliases: ["list"],
+            .read { view, _ in CommandResult(lines(view)) })
+
+        private static func lines(_ view: ClusterView) -> [Line] {
+            let reported = view.daemonReports.flatMap { report in
+                (report.paths ?? []).map { (path: $0, gateway: report.name) }
+            }
+            let paths = Dictionary(grouping: reported) { [$0.path.host, $0.path.uuid] }
+            return view.records.nvmeHosts.map { host in
+                let disks = host.disks.map { disk in
+                    let own = paths[[host.nqn, disk.uuid]] ?? []
+                    return Disk(
+                        uuid: disk.uuid, image: own.first?.path.image,
+                        paths: own.map { Path(gateway: $0.gateway, state: $0.path.state) })
+                }
+                return Line(host: host.nqn, numKeys: host.numKeys, disks: disks)
+            }
+        }
+
         func text(_ lines: [Line]) -> String {
-            TextFormat.table(
-                [("HOST", .left), ("KEY", .left)],
-                lines.map { [$0.host, $0.numKeys == 0 ? "no" : $0.numKeys == 1 ? "yes" : "being replaced"] })
+            let rows = lines.flatMap { line -> [[String]] in
+                let host = [line.host, line.numKeys == 0 ? "no" : line.numKeys == 1 ? "yes" : "being replaced"]
+                let disks = (line.disks ?? []).map { disk in
+                    let paths = disk.paths.map { "\($0.gateway) (\($0.state))" }
+                    return host + [disk.image ?? disk.uuid, paths.isEmpty ? "none" : paths.joined(separator: ", ")]
+                }
+                return disks.isEmpty ? [host + ["-", "-"]] : disks
+            }
+            return TextFormat.table([("HOST", .left), ("KEY", .left), ("DISK", .left), ("PATHS", .left)], rows)
         }
     }
 
-    /// Any client can report as a gateway, so only those count that may serve NVMe.
     static func gateways(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        var found: [NVMeGateway] = []
-        for (_, record) in view.records.gateways {
-            for var gateway in record.addresses.compactMap(NVMeGateway.init(uri:))
-            where record.entity.isEmpty || view.records.mayServeNVMe(record.entity) {
-                gateway.isSilent = record.silentSince != 0
-                found.append(gateway)
-            }
-        }
-        return CommandResult(found)
+        CommandResult(view.records.nvmeGateways)
     }
 
     static func host(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
@@ -88,6 +117,19 @@ enum NVMeCommands {
 }
 
 extension MonitorRecords {
+    /// Any client can report as a gateway, so only those count that may serve NVMe.
+    package var nvmeGateways: [NVMeGateway] {
+        var found: [NVMeGateway] = []
+        for (_, record) in gateways {
+            for var gateway in record.addresses.compactMap(NVMeGateway.init(uri:))
+            where record.entity.isEmpty || mayServeNVMe(record.entity) {
+                gateway.isSilent = record.silentSince != 0
+                found.append(gateway)
+            }
+        }
+        return found
+    }
+
     /// Whether an entity may read the keys of all NVMe hosts. The gateway of `nacre up` may, since it can also fetch the
     /// administrator's key.
     package func mayServeNVMe(_ name: String) -> Bool {

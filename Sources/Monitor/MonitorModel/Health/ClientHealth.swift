@@ -3,7 +3,7 @@ import ClusterState
 import Protocol
 import Wire
 
-/// Health checks for the requests and jobs of gateways and services, and for the network paths to OSDs.
+/// Health checks for the requests and jobs of gateways and services.
 extension ClusterView {
     /// Longer than the failover of an OSD. With the delays of measuring and reporting, health warns within 40 s.
     private static let slowRequestSeconds: UInt64 = 25
@@ -89,37 +89,5 @@ extension ClusterView {
             return "\(name) needs \(full), which is full"
         }
         return nil
-    }
-
-    /// Reports the addresses of running OSDs at which the probes of other OSDs fail.
-    func checkLinks(_ add: AddCheck) {
-        var probers: [LinkFault: [OSDID]] = [:]
-        for (id, record) in map.osdsInOrder where record.isUp {
-            for fault in watch.reports[id]?.statistics.linkFaults ?? [] where map.isUp(fault.osd) {
-                probers[fault, default: []].append(id)
-            }
-        }
-        let lines = probers.map { fault, probers in
-            let record = map.osds[fault.osd]
-            let address = (fault.isOnClusterNetwork ? record?.clusterEndpoint : record?.endpoint).map { "\($0)" } ?? ""
-            let location = "\(fault.osd) at \(address) (\(fault.isOnClusterNetwork ? "cluster" : "public") network)"
-            let names = probers.prefix(3).map(\.description).joined(separator: ", ")
-            return fault.passesSmallPackets
-                ? "\(location) exchanges no large packets with \(names): give all hosts and switches the same MTU"
-                : "\(location) cannot be reached from \(names): check the link, and this port in the firewalls"
-        }
-        let count = Set(probers.keys.map(\.osd)).count
-        add("OSD_NETWORK_FAULT", .warning, "the network to \(count) osd(s) is faulty", count, lines.sorted())
-    }
-
-    /// Explains why an OSD is down although it has a session with the monitors; nil if it has no session.
-    func networkProblem(of osd: OSDID, _ record: OSDRecord) -> String? {
-        guard !record.isKnownDead, let address = record.clusterEndpoint ?? record.endpoint,
-            isConnected(OSDIncarnation(id: osd, incarnation: record.incarnation))
-        else { return nil }
-        if record.slowStage == .setAside { return "it runs, but is set aside: see OSD_SLOW" }
-        let network = record.clusterEndpoint == nil ? "public" : "cluster"
-        return "it is connected to the monitors, and rejoins when it and its peers get heartbeats over the \(network) "
-            + "network (\(address))"
     }
 }

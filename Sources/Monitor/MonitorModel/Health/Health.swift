@@ -55,14 +55,17 @@ extension ClusterView {
         checkGateways(add)
         NVMeHealth.check(records, add)
         checkDaemons(add)
-        checkLinks(add)
+        LinkHealth(self).check(add)
         checkCrashes(add)
         checkRedundancy(add)
+        checkPlacement(add)
         checkSchedules(add)
         checkServices(add)
         checkFileSystems(add)
         WebHealth.check(self, add)
-        let mutes = records.mutes.filter { $0.covers(count: checks[$0.code]?.summary.count ?? 0, now: wallSeconds) }
+        let mutes = records.mutes.filter {
+            $0.covers(count: checks[$0.code]?.summary.count ?? 0, now: clocks.lowerBound)
+        }
         for mute in mutes { checks[mute.code]?.muted = true }
         let worst = checks.values.filter { $0.muted != true }.map(\.severity).max() ?? .ok
         return HealthReport(
@@ -90,13 +93,25 @@ extension ClusterView {
             single.map { "pool '\($0.name)' has no replicas configured" })
     }
 
+    /// PGs keep their old OSDs when their rule finds too few, so they look healthy until one fails.
+    private func checkPlacement(_ add: AddCheck) {
+        let lines = map.poolsInOrder.compactMap { pool -> String? in
+            let short = (pgs.pgs[pool.id] ?? []).filter { pg in
+                pg.placement.members.count >= Int(pool.size) && pg.placement.up.count { $0 != .none } < Int(pool.size)
+            }
+            guard let fewest = short.map({ $0.placement.up.count { $0 != .none } }).min() else { return nil }
+            return "the rule of pool '\(pool.name)' finds only \(fewest) of \(pool.size) OSDs for \(short.count) pg(s)"
+        }
+        add("POOL_UNPLACEABLE", .warning, "\(lines.count) pool(s) cannot be placed by their rule", lines.count, lines)
+    }
+
     private func checkOSDs(_ add: AddCheck) {
         let osds = map.osdsInOrder
         let down = osds.filter { !$0.record.isUp && $0.record.isIn }
         add(
             "OSD_DOWN", .warning, "\(down.count) osds down", down.count,
             down.map { id, record in
-                let problem = records.diskProblem(of: id) ?? networkProblem(of: id, record)
+                let problem = records.diskProblem(of: id) ?? LinkHealth(self).networkProblem(of: id, record)
                 return (record.downAt == .none ? "\(id) was never up" : "\(id) is down since epoch \(record.downAt)")
                     + locationText(of: id) + (problem.map { ": \($0)" } ?? "")
             })

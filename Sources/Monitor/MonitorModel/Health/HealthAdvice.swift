@@ -69,6 +69,10 @@ package enum HealthAdvice {
             "OSD_OTHER_HISTORY":
                 "restore the newest copy of the monitors' maps; if there is none, see docs/troubleshooting.md",
             "MON_EVEN": "start another monitor and run `nacre mon add NAME`, or run `nacre mon rm NAME`",
+            "MON_NO_REDUNDANCY":
+                "three hosts need a monitor with a vote: see docs/operate/hosts.md",
+            "POOL_UNPLACEABLE":
+                "their copies cannot be replaced: add OSDs or hosts, put removed ones back into the CRUSH map, or run `nacre osd in OSD`",
             "MON_CLOCK_SKEW":
                 "synchronize the clocks, preferably with NTP: schedules and S3 do not work on a host with a wrong one",
             "S3_GATEWAY_FAULT": "remove the cause that each line names; until then, their health URLs answer 503",
@@ -91,7 +95,7 @@ package enum HealthAdvice {
                 + "bind the disks to the other with `nacre rbd attachment add --nvme NQN --host-id ID IMAGE`",
             "ROLLBACK_INTERRUPTED": "these images cannot be opened until the command in each line has ended",
             "NVME_NO_GATEWAY":
-                "start a gateway with --nvme-listen; `nacre nvme prune HOST` forgets disks that are gone",
+                "start a gateway with --nvme-listen, for hosts without a key with --allow-remote; `nacre nvme prune HOST` forgets disks that are gone",
             "DASHBOARD_CERTIFICATE":
                 "`nacre dashboard enable` renews a generated one; give your own with --certificate and --private-key",
             "WEBHOOK_FAILING": "`nacre webhook status` shows why; `nacre webhook set -i FILE` replaces the URL",

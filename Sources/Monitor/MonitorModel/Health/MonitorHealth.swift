@@ -8,6 +8,7 @@ extension ClusterView {
         let deciding = quorum.filter(\.isMember)
         checkDisks(deciding, add)
         checkClonedMonitors(deciding, add)
+        checkHosts(deciding, add)
         guard deciding.count > 1 else { return }
         let here = deciding.filter(\.isReady), missing = deciding.filter { !$0.isReady }
         add(
@@ -31,6 +32,21 @@ extension ClusterView {
                     + (spare == 0 ? "none of them may fail" : "only \(spare) may fail, as with \(deciding.count - 1)"),
                 1, [])
         }
+    }
+
+    /// With three hosts or more, the quorum must survive the loss of any one. Monitors that are down have their own check.
+    private func checkHosts(_ deciding: [QuorumMember], _ add: AddCheck) {
+        let running = map.osds.map(\.value).filter { $0.isUp && $0.endpoint?.isLoopback == false }
+        let count = min(Set(running.compactMap(\.endpoint?.host)).count, Set(running.compactMap(\.machine)).count)
+        guard count >= 3 else { return }
+        let lines = Dictionary(grouping: deciding.map(\.monitor), by: \.endpoint.host)
+            .filter { 2 * $1.count >= deciding.count }.sorted { $0.key < $1.key }.map { address, monitors in
+                "the host at \(address) has \(monitors.count) of \(deciding.count) votes: "
+                    + monitors.map { "mon.\($0.name)" }.joined(separator: ", ")
+            }
+        add(
+            "MON_NO_REDUNDANCY", .warning, "the loss of one of \(count) hosts would stop the cluster", lines.count,
+            lines)
     }
 
     /// A monitor whose disk was rolled back or cloned gets no vote automatically while a voter has its name.
@@ -81,9 +97,15 @@ extension ClusterView {
     }
 
     /// The range of the monitors' wall clocks, which may differ by hours. A time limit starts by the latest clock and
-    /// expires by the earliest, so it does not end too early under another leader.
+    /// expires by the earliest, so it does not end too early under another leader. The usual clock of the OSDs counts too,
+    /// because a monitor may be alone.
     package var clocks: ClosedRange<UInt64> {
-        let skews = quorum.map { min(max($0.clockSkew, -Self.longestSkew), Self.longestSkew) }
+        let ofOSDs = watch.reports.values.filter { $0.statistics.wallSeconds > 0 }.map {
+            Int64(clamping: $0.statistics.wallSeconds) - Int64(wallSeconds)
+                &+ Int64((nowMilliseconds - $0.lastHeard.last) / 1000)
+        }.sorted()
+        let usual = ofOSDs.dropFirst(ofOSDs.count / 2).prefix(1).filter { $0.magnitude > 5 }
+        let skews = (quorum.map(\.clockSkew) + usual).map { min(max($0, -Self.longestSkew), Self.longestSkew) }
         func clock(_ skew: Int64) -> UInt64 { UInt64(max(0, Int64(wallSeconds) + skew)) }
         return clock(min(0, skews.min() ?? 0))...clock(max(0, skews.max() ?? 0))
     }

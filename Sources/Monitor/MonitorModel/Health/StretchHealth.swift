@@ -62,17 +62,6 @@ package struct StretchHealth {
 extension ClusterView {
     /// The acting set without the members that may still lack objects. A primary names these for all its PGs together.
     package func completeMembers(of state: PGState) -> [OSDID] {
-        let placement = state.pg.placement
-        guard state.reported?.contains(.recovering) == true, let primary = placement.primary,
-            let recovering = watch.reports[primary]?.statistics.recoveringMembers
-        else { return placement.acting }
-        return placement.acting.filter { !recovering.contains($0) }
-    }
-}
-
-extension PGState {
-    /// True if the newest writes may be only on OSDs that are down.
-    package var lacksNewestWrites: Bool {
-        pg.placement.primary == nil || reported?.isDisjoint(with: [.down, .incomplete, .recoveryUnfound]) == false
+        watch.completeMembers(of: state, among: state.pg.placement.acting)
     }
 }

@@ -83,6 +83,7 @@ package struct SlowOSDPolicy {
     }
 
     private func describe(_ symptom: SlowSymptom, of osd: OSDID, _ record: OSDRecord) -> String {
+        if case .stalls = symptom { return "its machine \(symptom.text)" }
         guard symptom.isOfLink else { return "its \(view.records.disk(of: osd)) \(symptom.text)" }
         return "its link \(Text.clean((record.clusterEndpoint ?? record.endpoint)?.host ?? "")) \(symptom.text)"
     }
@@ -126,13 +127,19 @@ package struct SlowOSDPolicy {
 }
 
 extension SlowSymptom {
-    fileprivate var isOfLink: Bool { if case .disk = self { false } else { true } }
+    fileprivate var isOfLink: Bool {
+        switch self {
+        case .disk, .stalls: false
+        case .packetLoss, .delay: true
+        }
+    }
 
     /// What the disk or the link does.
     var text: String {
         switch self {
         case .disk(let latency, let peers):
             "takes \(latency / 1000) ms for a request, others \(TextFormat.decimal(Double(peers) / 1000, 1)) ms"
+        case .stalls(let percent): "stands still for \(percent) % of the time"
         case .packetLoss(let share): "loses \(TextFormat.decimal(share * 100, 1)) % of its packets"
         case .delay(let milliseconds): "delays packets by \(milliseconds) ms"
         }

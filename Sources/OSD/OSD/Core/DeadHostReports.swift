@@ -11,14 +11,18 @@ struct DeadHostReports {
     /// When a silent host answers again, the network may be returning port by port. The others get until this time.
     private var suspendedUntil: UInt64 = 0
 
-    /// Call this with every tick. Returns the messages for the monitor. A peer that is heard on any session is not
-    /// reported, so packet loss on one connection is not enough.
+    private var ticks = 0
+
+    /// Call this with every tick. Returns the messages for the monitor. A peer whose own requests still arrive gets more
+    /// time, so packet loss on one connection is not enough.
     mutating func tick(
         of reporter: OSDID, peers: [OSDID: HeartbeatTable.Peer], map: OSDMap, times: FailureTimeouts, now: UInt64,
         isHostSilent: (OSDID) -> Bool, transport: (OSDID) -> TransportState?
     ) -> [MonitorMessage] {
         let unheard = peers.filter { now - max($1.lastHeard, $1.lastRequest) >= times.deadHost }
-        let silent = unheard.filter { isHostSilent($0.key) }.mapValues(\.incarnation)
+        let silent = peers.filter {
+            (unheard[$0] != nil || now - $1.lastHeard >= times.deadHost * 7 / 4) && isHostSilent($0)
+        }.mapValues(\.incarnation)
         if silent.isEmpty, lastSilent.isEmpty { return [] }
         let before = reported.filter { peers[$0.key]?.incarnation == $0.value }
         if lastSilent.contains(where: { silent[$0] == nil && peers[$0]?.incarnation == $1 }) {
@@ -33,9 +37,12 @@ struct DeadHostReports {
         if areAllLost, Set(remote.map { map.osds[$0]?.machine }).count > 1 {
             suspendedUntil = now + 2 * times.deadHost
         }
-        // An ordinary report replaces this one.
-        reported = now < suspendedUntil ? [:] : silent.filter { peers[$0.key]?.isReported == false }
-        return before.merging(reported) { $1 }.sorted { $0.key < $1.key }.map { osd, incarnation in
+        reported = now < suspendedUntil ? [:] : silent
+        ticks += 1
+        // A lasting fault needs only enough reports to keep them from expiring.
+        let due = reported.filter { peers[$0.key]?.isReported == false || ticks.isMultiple(of: 3) }
+        let withdrawn = before.filter { reported[$0.key] == nil }
+        return withdrawn.merging(due) { $1 }.sorted { $0.key < $1.key }.map { osd, incarnation in
             var failure = OSDFailure(
                 reporter: reporter, target: osd, incarnation: incarnation,
                 evidence: .silent(milliseconds: UInt32(clamping: times.deadHost)))

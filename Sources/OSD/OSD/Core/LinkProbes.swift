@@ -4,7 +4,7 @@ import Wire
 
 /// Tests the paths to the OSDs of other hosts, on both networks. A state machine without I/O.
 ///
-/// Heartbeats are small, and use an old connection of one network. So each round opens new connections to one more OSD,
+/// Heartbeats use an old connection of one network. So each round opens new connections to one more OSD,
 /// and exchanges a small and then a large message on each. An address that fails is tried again in every round.
 package struct LinkProbes {
     package struct Target: Hashable, Comparable {
@@ -19,7 +19,7 @@ package struct LinkProbes {
     }
 
     /// The duration of a round, and so the timeout of a probe.
-    package static let roundMilliseconds: Int64 = 5000
+    package static let roundMilliseconds: UInt64 = 5000
     /// More than a jumbo frame.
     package static let largeBytes: UInt16 = 20_000
     /// The number of failed probes that counts as a fault. A single failure may only mean that the peer is shutting
@@ -29,6 +29,8 @@ package struct LinkProbes {
     private let own: OSDID
     private var running: [SessionID: (target: Target, hasAnswered: Bool)] = [:]
     private var failures: [Target: (count: Int, passesSmallPackets: Bool)] = [:]
+    /// The addresses whose probes have passed in this round.
+    private var passed: Set<Target> = []
     private var round = 0
 
     package init(of osd: OSDID) { own = osd }
@@ -48,7 +50,7 @@ package struct LinkProbes {
         where failures[target] != nil || failures.count < MonitorLimits.slowPeers {
             failures[target] = ((failures[target]?.count ?? 0) + 1, hasAnswered)
         }
-        running = [:]
+        (running, passed) = ([:], [])
         let peers = map.supports(.networkProbes) ? peers(in: map) : []
         let current = Set(peers.joined())
         failures = failures.filter { current.contains($0.key) }
@@ -58,11 +60,13 @@ package struct LinkProbes {
         return (expired, next + failures.keys.sorted().filter { !next.contains($0) })
     }
 
-    /// The addresses of each running OSD of another host.
+    /// The addresses of each OSD of another host that may be running. A fault may be the reason why it is down.
     private func peers(in map: OSDMap) -> [[Target]] {
         guard map.isUp(own), let host = map.osds[own]?.endpoint?.host else { return [] }
         return map.osdsInOrder.compactMap { osd, record in
-            guard record.isUp, let endpoint = record.endpoint, endpoint.host != host else { return nil }
+            guard !record.isKnownDead, record.isUp || record.isIn || record.isAutomaticallyOut,
+                let endpoint = record.endpoint, endpoint.host != host
+            else { return nil }
             return [Target(osd: osd, endpoint: endpoint, isOnClusterNetwork: false)]
                 + (record.clusterEndpoint.map { [Target(osd: osd, endpoint: $0, isOnClusterNetwork: true)] } ?? [])
         }
@@ -74,14 +78,26 @@ package struct LinkProbes {
     /// A probe was answered. True if the large one is to be sent now; otherwise the session is to be closed.
     package mutating func answered(on session: SessionID) -> Bool {
         guard let probe = running.removeValue(forKey: session) else { return false }
-        if probe.hasAnswered { failures[probe.target] = nil } else { running[session] = (probe.target, true) }
-        return !probe.hasAnswered
+        guard probe.hasAnswered else {
+            running[session] = (probe.target, true)
+            return true
+        }
+        failures[probe.target] = nil
+        passed.insert(probe.target)
+        return false
     }
+
+    func hasPassed(_ target: Target) -> Bool { passed.contains(target) }
+
+    func isProbing(_ target: Target) -> Bool { running.values.contains { $0.target == target } }
+
+    /// An earlier success says nothing about the fault for which the OSD is marked down.
+    mutating func forgetSuccess(of osd: OSDID) { passed = passed.filter { $0.osd != osd } }
 }
 
 extension Heartbeat {
     /// A probe that is padded to this size, or its answer.
-    package static func probe(bytes: UInt16, isReply: Bool) -> Heartbeat {
+    static func probe(bytes: UInt16, isReply: Bool) -> Heartbeat {
         var probe = Heartbeat(isReply: isReply, stamp: 0, epoch: .none, lease: 0)
         probe.probeBytes = bytes
         return probe

@@ -52,6 +52,7 @@ extension OSDCore {
         let before = map
         if let before {
             forgetLostWitnesses(before, next, increment)
+            trackProcesses(before, next, increment)
             removePGsOfDeletedPools(before, next)
             if let increment { recordLostEpoch(increment, after: before) }
             for pool in next.poolsInOrder {
@@ -88,6 +89,8 @@ extension OSDCore {
         }
         sendUpThruRequest()
         updateSessions(next)
+        // The map may prove that the holder of a lease has ended.
+        if increment?.osds.values.contains(where: \.isKnownDead) == true { for pg in hosted.all { pg.leaseTick() } }
         if !lifted.isEmpty { for pg in hosted.all { pg.recoveryMayResume() } }
         deliverEarlyMessages()
     }
@@ -190,6 +193,18 @@ extension OSDCore {
         for pg in hosted.removeUnneeded() {
             unhosted[pg.id] = pg.intervals
             stored.remove(pg.id)
+        }
+    }
+
+    /// Notes the processes that this epoch marks down or replaces.
+    private func trackProcesses(_ before: OSDMap, _ next: OSDMap, _ increment: OSDMap.Increment?) {
+        for osd in increment?.changedOSDs ?? before.osds.keys {
+            guard let old = before.osds[osd], let new = next.osds[osd], old.isUp != new.isUp else { continue }
+            heartbeats.recordChange(of: osd, from: old, to: new)
+            prober.handleUpStateChange(of: osd)
+            if osd == id, new.incarnation == incarnation, old.incarnation != incarnation {
+                heartbeats.followsProcessOnSameKernel = old.isSucceeded(by: incarnation, at: endpoint)
+            }
         }
     }
 

@@ -1,3 +1,5 @@
+import ClusterMap
+import Protocol
 import Wire
 
 /// How an OSD comes up again after it was marked down while it was alive.
@@ -19,6 +21,26 @@ struct RejoinState {
         if isSetAside || now - upSince >= OSDLimits.stableUptime { pause = 0 }
         earliestBootTime = now + pause
         pause = min(max(2 * pause, OSDLimits.rejoinBackoff.first), OSDLimits.rejoinBackoff.longest)
+    }
+
+    /// `hasInactivePG` is true if a PG that this OSD has a copy of has too few members.
+    func mayBoot(
+        _ osd: OSDID, in map: OSDMap, _ heartbeats: HeartbeatTable, _ times: FailureTimeouts, now: UInt64,
+        hasInactivePG: () -> Bool
+    ) -> Bool {
+        // Without peers, no other OSD can be stalled by this one.
+        if heartbeats.peers.isEmpty { return true }
+        guard now >= earliestBootTime else { return false }
+        if heartbeats.peers.values.allSatisfy({ $0.hasAnswered && now - $0.lastHeard < times.heartbeatTimeout }) {
+            return true
+        }
+        // The monitors decide, once they can be told which peers are silent.
+        guard now - downSince >= 2 * times.deadHost else { return false }
+        // A peer that has failed since may have been the only other witness of a PG.
+        let downAt = map.osds[osd]?.downAt ?? .none
+        return hasInactivePG()
+            || map.supports(.brokenLinks)
+                && peers.contains { map.osds[$0].map { !$0.isUp && $0.downAt >= downAt } == true }
     }
 }
 
@@ -45,22 +67,11 @@ extension OSDCore {
     }
 
     /// False if this OSD would probably be marked down again, which would stall its PGs each time. All former peers
-    /// that are up must answer its heartbeats. If they answer but cannot reach this OSD, its backoff grows each time.
+    /// that are up must answer its heartbeats, unless a PG needs it.
     var isFitToBoot: Bool {
-        if isSetAside { return false }
-        // Without peers, no other OSD can be stalled by this one.
-        if heartbeats.peers.isEmpty { return true }
-        let now = environment.nowMilliseconds
-        guard now >= rejoining.earliestBootTime else { return false }
-        // The others may have been cut off, not this OSD.
-        if isNeededByPG || now - rejoining.downSince >= OSDLimits.rejoinBackoff.longest { return true }
-        return heartbeats.peers.values.allSatisfy {
-            $0.hasAnswered && now - $0.lastHeard < environment.times.heartbeatTimeout
+        guard !isSetAside, let map else { return false }
+        return rejoining.mayBoot(id, in: map, heartbeats, times, now: environment.nowMilliseconds) {
+            hosted.current.contains { !$0.info.isEmpty && !$0.intervals.current.mayServe }
         }
-    }
-
-    /// True when a PG that this OSD has a copy of cannot serve without it.
-    private var isNeededByPG: Bool {
-        hosted.current.contains { !$0.info.isEmpty && !$0.intervals.current.mayServe }
     }
 }

@@ -18,32 +18,35 @@ struct ReportedStatistics {
     }
 }
 
-extension OSDCore {
+extension OSDStatistics {
     /// Adds the OSD's latencies and slow writes to the report.
-    func addPerformance(to statistics: inout OSDStatistics) {
+    mutating func addPerformance(
+        _ pace: PerformanceTracker, of led: [PlacementGroup<some PGHost>], slowAfter limit: UInt64
+    ) {
         var performance = OSDPerformance()
         performance.commitMilliseconds = UInt32(min(pace.commitMilliseconds.rounded(), 1e9))
         performance.stallPercent = UInt8(min(pace.stallFraction * 100, 100))
         for (pool, traffic) in pace.traffic.sorted(by: { $0.key < $1.key }) {
             performance.traffic.add(traffic)
-            statistics.pools.append(.init(pool: pool, traffic: traffic))
+            pools.append(.init(pool: pool, traffic: traffic))
         }
         // Deleted pools accumulate, so the list may exceed its limit.
-        statistics.pools.removeFirst(max(0, statistics.pools.count - MonitorLimits.pools))
-        for pg in hosted.all where pg.isPrimary {
-            guard let slow = pg.slowWrites(after: reservations.settings.slowWrite) else { continue }
+        pools.removeFirst(max(0, pools.count - MonitorLimits.pools))
+        for pg in led {
+            guard let slow = pg.slowWrites(after: limit) else { continue }
             let seconds = UInt32(clamping: slow.oldest / 1000)
-            statistics.slowWrites += UInt32(slow.count)
-            statistics.oldestWrite = max(statistics.oldestWrite, seconds)
+            slowWrites += UInt32(slow.count)
+            oldestWrite = max(oldestWrite, seconds)
             performance.slowWrites.append(
                 .init(group: pg.id, seconds: seconds, waitingFor: slow.waitingFor))
         }
         performance.slowWrites.sort { ($1.seconds, $0.group) < ($0.seconds, $1.group) }
         performance.slowWrites.removeLast(max(0, performance.slowWrites.count - MonitorLimits.slowWrites))
-        statistics.performance = performance
-        (statistics.reads, statistics.writes) = (requests.reads, requests.writes)
+        self.performance = performance
     }
+}
 
+extension OSDCore {
     /// The next report for the monitor: the state of the OSD, and the PGs that have changed.
     func unreportedStatistics(at now: UInt64) -> OSDStatistics {
         if isUpInMap, reportedStatistics.lastFullReportAt != nil { reportedJournalEnd = environment.store.journalEnd }

@@ -80,6 +80,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     var requests = RequestClock()
     var heartbeats = HeartbeatTable()
     var rejoining = RejoinState()
+    var prober: LinkProber
     /// True once this OSD has announced its shutdown. It answers no more requests.
     private(set) var hasLeft = false
     /// True once this OSD cannot continue: it sends and writes nothing more. The process takes a moment to exit, and
@@ -123,6 +124,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         self.machine = machine
         self.storeLocation = storeLocation
         self.environment = environment
+        prober = LinkProber(of: id)
         reportedJournalEnd = environment.store.journalEnd
     }
 
@@ -203,7 +205,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         _ session: SessionID, by peer: PeerName, authenticatedPeer: AuthenticatedPeer? = nil,
         at addresses: [NumericAddress] = []
     ) {
-        guard sessions.target(of: session) == nil else { return }
+        guard sessions.target(of: session) == nil, !prober.probes.owns(session) else { return }
         if let authenticatedPeer { rights.opened(session, by: authenticatedPeer) }
         let other = authorizedOSD(of: peer, authenticatedPeer)
         sessions.addIncoming(session, by: peer, as: other)
@@ -231,10 +233,11 @@ public final class OSDCore<Environment: OSDEnvironment> {
         for pg in hosted.all where isServing { pg.sessionReset(with: osd) }
     }
 
-    /// Handles a refused session that this OSD opened. The refusal proves that the peer's process has ended.
+    /// Handles a refused session that this OSD opened. The peer's process has probably ended.
     public func refused(_ session: SessionID) {
         guard let (osd, incarnation) = sessions.target(of: session) else { return }
         guard let record = map?.osds[osd], record.isUp, record.incarnation == incarnation else { return }
+        heartbeats.peers[osd]?.isReported = true
         sendToMonitor(.failure(OSDFailure(reporter: id, target: osd, incarnation: incarnation)))
     }
 
@@ -256,6 +259,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
             guard let pg = hosted[message.group] ?? hostForQuery(message.group, in: message.interval) else { return }
             pg.received(message, from: osd)
         case .heartbeat(let heartbeat):
+            if heartbeat.probeBytes != nil { return prober.received(heartbeat, on: session, environment) }
             guard let osd = sessions.sender(on: session) else { return }
             received(heartbeat, from: osd, on: session)
         case .operationReply, .monitor, .watchEvent:
@@ -369,6 +373,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         pace.tick(now: now)
         latencies.tick(now: now)
         heartbeatTick()
+        if let map { prober.tick(map, environment) }
         closeTimedOutSessions()
         limitWaitingRequests()
         if isServing {
@@ -385,6 +390,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         let mayBoot = !isUpInMap && !hasLeft && !isCatchingUp && !isDiskHanging && probeOtherRoom() && isFitToBoot
         if mayBoot, lastBoot.map({ now - $0 >= OSDLimits.bootRetryMilliseconds }) ?? true {
             lastBoot = now
+            reportPeers(silentFor: 2 * times.deadHost)
             sendToMonitor(announcement)
         }
         sendUpThruRequest()
@@ -477,7 +483,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
             id: id, incarnation: incarnation, epoch: map?.epoch ?? .none, capacity: usage.total, used: usage.used,
             groups: hosted.all.compactMap { $0.isPrimary ? $0.statistics : nil })
         (result.recoveredObjects, result.recoveredBytes) = recovered
-        (result.slowPeers, result.linkFaults) = (heartbeats.slowPeers, environment.linkFaults)
+        (result.slowPeers, result.linkFaults) = (heartbeats.slowPeers, prober.probes.faults)
         result.isFull = isFull
         result.machine = machine
         result.storeLocation = storeLocation
@@ -488,7 +494,9 @@ public final class OSDCore<Environment: OSDEnvironment> {
         result.conversion = environment.store.conversionState
         result.compression = environment.store.compressionUsage
         (result.wallSeconds, result.repairs) = (environment.wallNanoseconds / 1_000_000_000, repairs)
-        addPerformance(to: &result)
+        let slowWrite = reservations.settings.slowWrite
+        result.addPerformance(pace, of: hosted.all.filter(\.isPrimary), slowAfter: slowWrite)
+        (result.reads, result.writes) = (requests.reads, requests.writes)
         return result
     }
 

@@ -37,8 +37,6 @@ public protocol OSDEnvironment: AnyObject {
 
     /// Image statistics of Ceph clients. See `OSDStatistics.images`.
     var imageUse: Bytes { get }
-    /// The network faults that `LinkProbes` has found.
-    var linkFaults: [LinkFault] { get }
 
     /// Sends a message; it is dropped if the session is gone.
     func send(_ message: Message, to session: SessionID)
@@ -81,7 +79,6 @@ extension OSDEnvironment {
     public var runnableMicroseconds: UInt64 { 0 }
     public var isDiskRotational: Bool { false }
     public var utcOffset: Int { 0 }
-    public var linkFaults: [LinkFault] { [] }
     public func transportState(of session: SessionID) -> TransportState? { nil }
     public func isHostSilent(_ session: SessionID) -> Bool { false }
     /// For environments that Ceph clients do not reach.
@@ -129,6 +126,9 @@ public enum OSDLimits {
     public static let stableUptime: UInt64 = 60_000
     /// The boot delay in milliseconds after a shorter uptime. It starts at `first` and doubles each time.
     public static let rejoinBackoff = (first: UInt64(1000), longest: UInt64(300_000))
+    /// How many heartbeats of a round are padded, and to how many bytes at most: those of a jumbo frame.
+    static let paddedHeartbeats = 4
+    static let longestPadding: UInt32 = 9000
     /// Milliseconds after which an unanswered `up_thru` request is resent.
     public static let upThruRetryMilliseconds: UInt64 = 1000
     public static let maxConcurrentPGRemovals = 1

@@ -63,6 +63,9 @@ public struct OSDConfiguration: Sendable {
     /// Makes the client through which the OSD with this number reads other objects. The function reads the OSD's key.
     package var makeLookups: (@Sendable (OSDID, @escaping @Sendable () -> Keyring.Entry?) -> any CephLookups)?
 
+    /// The program and the first arguments of an `ExitWitness`; nil for none.
+    package var witnessCommand: [String]?
+
     public init(directory: String, monitors: [Endpoint], listen: Endpoint, machine: String) {
         self.directory = directory
         self.monitors = monitors
@@ -167,11 +170,18 @@ public final class OSDDaemon: Sendable {
         return try await joinCluster(bound, configuration, loop, logger)
     }
 
+    /// Call this while the directory is locked.
+    private static func makeIncarnation(in directory: String) -> UInt64 {
+        var lock = stat()
+        guard let bootID = BootID.current, stat(directory + "/lock", &lock) == 0 else { return .random(in: 1 ... .max) }
+        return OSDIncarnationNumber.make(
+            bootID: bootID, lock: (UInt64(lock.st_dev), UInt64(lock.st_ino)), random: .random(in: 1 ... .max))
+    }
+
     private static func joinCluster(
         _ shell: NIOLoopBound<OSDShell>, _ configuration: OSDConfiguration, _ loop: any EventLoop, _ logger: Logger
     ) async throws -> OSDDaemon {
-        var random = SystemRandomNumberGenerator()
-        let incarnation = random.next()
+        let incarnation = try await loop.submit { makeIncarnation(in: configuration.directory) }.get()
         let serving = loop.makePromise(of: Void.self)
         let failure = loop.makePromise(of: String.self)
         let endpoint = try await loop.flatSubmit {

@@ -41,7 +41,9 @@ final class OSDShell {
     /// Called when the OSD cannot continue.
     var whenStopped: ((String) -> Void)?
     private(set) var isStopped = false
-    var probes: LinkProbes
+    /// Nil once the OSD has stopped.
+    private var witness: ExitWitness?
+    private var configuredMonitors: [Endpoint] = []
     let hostMemory: UInt64? = HostMemory.readUsableBytes()
     let isDiskRotational: Bool
 
@@ -49,7 +51,6 @@ final class OSDShell {
     init(loop: any EventLoop, store: DiskStore, directory: StoreDirectory, logger: Logger) throws(OSDError) {
         keyring = OSDKeyring(directory: directory.path)
         authenticator = TicketAuthenticator(try keyring.readEntry(of: .osd(store.identity.osd.rawValue)))
-        probes = LinkProbes(of: store.identity.osd)
         isDiskRotational = SysfsDevice(holding: directory.path)?.deviceClass == "hdd"
         self.loop = loop
         self.store = store
@@ -96,9 +97,12 @@ final class OSDShell {
                 id: identity.osd, uuid: identity.store, incarnation: incarnation, endpoint: endpoint ?? bound,
                 clusterEndpoint: cluster, machine: configuration.machine,
                 storeLocation: StoreLocation(of: directory.path), environment: self)
+            witness = configuration.witnessCommand.flatMap {
+                ExitWitness($0, of: ExitNotice(osd: identity.osd, incarnation: incarnation), in: directory.path)
+            }
+            configuredMonitors = configuration.monitors
             monitor.start()
             tick()
-            probeLinks()
             return core.endpoint
         }.nonisolated()
     }
@@ -144,6 +148,7 @@ final class OSDShell {
         loop.assumeIsolated().scheduleTask(in: .milliseconds(50)) { [self] in
             guard isStopped || store.isMarked || looks == 1 else { return finishShutdown(ended, looks: looks - 1) }
             isStopped = true
+            witness.take()?.dismiss()
             ceph?.close()
             monitor.stop()
             messenger.shutdown().cascade(to: ended)
@@ -210,9 +215,12 @@ extension OSDShell: OSDEnvironment {
     func stop(because reason: String) {
         guard !isStopped else { return }
         isStopped = true
-        // The monitor must get the reason before peers report the lost connections.
+        // The monitor must get the reason before it learns of the end.
         messenger.requestTurnEnd()
-        loop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { [self] in whenStopped?(reason) }
+        loop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { [self] in
+            witness.take()?.release()
+            whenStopped?(reason)
+        }
     }
 
     var utcOffset: Int {
@@ -244,8 +252,6 @@ extension OSDShell: MessengerHandler {
         guard !isStopped else { return }
         if case .monitor(let message) = message, monitor.owns(session) {
             monitor.received(message, from: session)
-        } else if case .heartbeat(let heartbeat) = message, let bytes = heartbeat.probeBytes {
-            receivedProbe(bytes: bytes, isReply: heartbeat.isReply, on: session)
         } else {
             core.received(message, from: session)
         }
@@ -253,7 +259,6 @@ extension OSDShell: MessengerHandler {
 
     func opened(_ session: SessionID, peer: PeerIdentity, resumed: Bool) {
         if monitor.owns(session) { return monitor.opened(session, peer: peer, resumed: resumed) }
-        if probes.owns(session) { return }
         // One address already accepts sessions while the next is being opened. A peer that connects that early has to
         // reconnect.
         guard core != nil else { return messenger.close(session) }
@@ -302,6 +307,8 @@ extension OSDShell: MonitorClientEnvironment {
     }
 
     func newMap(_ map: OSDMap, increments: [OSDMap.Increment]) {
+        messenger.reportsAllRefusals = map.supports(.brokenLinks)
+        witness?.setMonitors(map.monitors.isEmpty ? configuredMonitors : map.monitors.map(\.endpoint))
         core.mapsReceived(map, increments: increments)
         ceph?.clients.mapsReceived(map, increments)
     }

@@ -31,8 +31,12 @@ extension PlacementGroup {
 
     /// The leases that this member has given to readers of older intervals, and that a later primary must wait for.
     func grantedLeases(before requester: OSDID) -> [LeasePromise] {
-        Set(intervals.past.flatMap(readers)).subtracting([requester, me]).sorted()
-            .map { LeasePromise(primary: $0, remaining: host.promise(to: $0)) }.filter { $0.remaining > 0 }
+        let leases = Set(intervals.past.flatMap(readers)).subtracting([requester, me]).sorted()
+            .map { LeasePromise(primary: $0, remaining: host.promise(to: $0)) }
+        let orphaned = intervals.past.flatMap { past in
+            readers(in: past).filter { $0 != me }.map { host.orphanedPromise(to: $0, afterServingUntil: past.last) }
+        }
+        return (leases + [LeasePromise(primary: .none, remaining: orphaned.max() ?? 0)]).filter { $0.remaining > 0 }
     }
 
     func recordLeases(_ leases: [LeasePromise]) {

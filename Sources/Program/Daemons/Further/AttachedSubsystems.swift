@@ -22,6 +22,7 @@ final class AttachedSubsystems: SubsystemDirectory {
     private let cluster: Cluster
     private let images: ImageDirectory
     private let listeners = Mutex<[(listener: NVMeListener, announced: NVMeGateway)]>([])
+    private let open = Mutex<[ObjectIdentifier: (path: ImagePath, uuid: String, host: String)]>([:])
     private let queries = Atomic(0)
     private let lookups = Atomic(0)
 
@@ -36,6 +37,23 @@ final class AttachedSubsystems: SubsystemDirectory {
     /// Adds an address of this gateway.
     func add(_ listener: NVMeListener, announced: NVMeGateway) {
         listeners.withLock { $0.append((listener, announced)) }
+    }
+
+    /// The paths that hosts have connected.
+    func paths() async -> [DaemonReport.Path] {
+        var paths: [DaemonReport.Path] = []
+        for (path, uuid, host) in open.withLock({ Array($0.values) }) {
+            guard let state = try? await path.loop?.submit({ path.state }).get() else { continue }
+            paths.append(.init(uuid: uuid, host: host, image: path.spec.description, state: state.name))
+        }
+        return paths.sorted { ($0.host, $0.uuid, $0.state) < ($1.host, $1.uuid, $1.state) }
+    }
+
+    /// True if a host should use this gateway for a disk while it has the choice.
+    private func isPreferred(for disk: NVMeDisk, of host: NVMeHost, at peer: String) async -> Bool {
+        let all: [NVMeGateway] = (try? await ask(NVMeRequest.gateways)) ?? []
+        let preferred = all.endpoints(hasKey: host.numKeys > 0).preferred(for: disk, byHostAt: Endpoint(peer)?.host)
+        return preferred != nil && listeners.withLock { $0.contains { Endpoint($0.announced.address) == preferred } }
     }
 
     /// Throws if the monitors deny this gateway the keys of hosts.
@@ -104,12 +122,17 @@ final class AttachedSubsystems: SubsystemDirectory {
                             + "give it an NQN of its own")
                 }
                 let path = try await images.openPath(
-                    to: disk.spec, id: disk.info.id, attachment: disk.attachment.number, hostID: id, for: peer)
+                    to: disk.spec, id: disk.info.id, attachment: disk.attachment.number, hostID: id, for: peer,
+                    isPreferred: await isPreferred(for: record, of: known, at: peer))
+                open.withLock { $0[ObjectIdentifier(path)] = (path, record.uuid, host) }
                 let bytes = [uuid.high, uuid.low].flatMap { withUnsafeBytes(of: $0.bigEndian, Array.init) }
                 return NVMe.Admission(
                     export: path, controllerID: path.controllerID, uuid: Bytes(bytes),
                     serial: String(record.uuid.filter(\.isHexDigit).prefix(20))
-                ) { await path.close() }
+                ) { [self] in
+                    open.withLock { $0[ObjectIdentifier(path)] = nil }
+                    await path.close()
+                }
             }
         } catch let failure as OpenFailure {
             throw failure

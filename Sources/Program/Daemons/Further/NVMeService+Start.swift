@@ -26,7 +26,9 @@ extension NVMeService {
         let server = NVMeServer(
             directory: directory, sharing: nbd.resources, on: cluster.loop, onEvent: options.onEvent)
         let own = monitors.compactMap(LocalAddress.sourceAddress) + HostAddresses.all()
-        return try await start(server, listeners, own: own, didListen: directory.add)
+        var service = try await start(server, listeners, own: own, didListen: directory.add)
+        service.paths = { await directory.paths() }
+        return service
     }
 
     /// Serves one disk to every host.

@@ -20,16 +20,20 @@ struct HostMonitor {
     let isWanted: Bool
     /// True if the process has no other daemon, so that it ends with the monitor.
     let isAlone: Bool
+    /// True if the host was given a token.
+    let isJoining: Bool
     /// The host's location, as words such as `datacenter=a`.
     let location: [String]
 
     /// Starts the monitor, and creates it first if the cluster needs one. Returns its name and its address; nil for a
     /// host without a monitor. If there are other monitors, and this one cannot start, the reason is logged, and the
-    /// host continues without it.
+    /// host continues without it. A join fails instead, because somebody is there to correct it.
     func start(
         _ member: Membership, _ key: KeySource, _ serving: @Sendable (RunningDaemon) -> Void
     ) async throws(CommandError) -> (name: String, place: Endpoint)? {
-        var listen = Endpoint(host: host, port: MonitorAddresses.port)
+        // The port of the first monitor may have been chosen because the standard one is taken on all hosts.
+        let first = member.monitors.first { $0.host != host }
+        var listen = Endpoint(host: host, port: first?.port ?? MonitorAddresses.port)
         switch member.monitor {
         case .none: return nil
         case .at(let endpoint): listen = endpoint
@@ -45,6 +49,12 @@ struct HostMonitor {
             return (configuration.name, place.endpoint)
         } catch {
             guard !others.isEmpty, !isAlone else { throw error }
+            if isJoining, member.known.monitor == nil {
+                throw CommandError(
+                    errno: error.errno,
+                    "this host's monitor cannot start: \(error.description). Repeat the command when that is "
+                        + "corrected, or with another --mon-listen ADDRESS:PORT")
+            }
             DaemonLog.logger("up").error(
                 "this host goes on without a monitor of its own until its next start: \(error.description)")
             return nil

@@ -19,6 +19,8 @@ struct ClusterContext: Sendable {
     var host: String
     /// True if other hosts may have monitors, which start independently.
     var isOfSeveral = false
+    /// True if this process runs the only monitor that the cluster can have.
+    var hasOnlyMonitor = false
     /// Called once this host is ready.
     var settled: @Sendable () async throws(CommandError) -> Void = {}
 }
@@ -131,6 +133,7 @@ extension Up {
         member.known = plan.known
         member.known.monitor = Self.firstMonitor
         guard isOpen else {
+            clusterContext.hasOnlyMonitor = true
             member.osds = plan.osds
             try member.save(in: directory)
             return clusterContext
@@ -246,7 +249,7 @@ extension Up {
         if member != found, monitorListen?.isLoopback != true { try member.save(in: directory) }
         let monitor = HostMonitor(
             directory: directory, name: plan.monitor, host: host, isWanted: monitorListen != nil,
-            isAlone: plan.isOfMonitor, location: location)
+            isAlone: plan.isOfMonitor, isJoining: token != nil, location: location)
         let endpoint = try await monitor.start(member, ownKey, serving)
         var clusterContext = ClusterContext(monitors: member.monitors, key: ownKey, host: host, isOfSeveral: true)
         if let (name, endpoint) = endpoint {

@@ -101,6 +101,7 @@ extension Up {
         configuration.journalSize = journalSize
         configuration.key = clusterContext.key.entry
         configuration.waivesEncryption = encrypts == false
+        if !clusterContext.hasOnlyMonitor { configuration.witnessCommand = OSDWitness.command }
         try await applyNetworks(to: &configuration)
         try await attach(name, plan, clusterContext)
         if let known = plan.known.stores[name], access(path + "/block", F_OK) != 0 {

@@ -215,6 +215,17 @@ final class World: MonitorEnvironment {
         return TestOSD(id: id, uuid: uuid, incarnation: 100 + UInt64(id.rawValue), session: open(.osd(id)))
     }
 
+    /// The witness of an OSD reports its end. The reply is not recorded.
+    func kill(_ osd: TestOSD) {
+        let arguments = ExitNotice(osd: osd.id, incarnation: osd.incarnation).arguments
+        let session = SessionID(1 << 40), number = UInt64(1 << 40)
+        core.sessionOpened(session, peer: MonitorPeer(role: .client, name: "witness", incarnation: 1))
+        receive(.command(CommandRequest(number: number, words: ExitNotice.words, arguments: arguments)), from: session)
+        core.sessionClosed(session)
+        sent.removeAll { $0.session == session }
+        lines.removeAll { $0.hasPrefix("to \(session.rawValue):") }
+    }
+
     /// Three OSDs that are up.
     func threeUp() throws -> [TestOSD] {
         let osds = [try newOSD(), try newOSD(), try newOSD()]

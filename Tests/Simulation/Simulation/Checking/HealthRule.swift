@@ -62,6 +62,8 @@ final class HealthRule {
 }
 
 extension HealthReport {
-    /// True if it is OK, and not because somebody has muted a check.
-    package var isSilent: Bool { status == .ok && mutes?.isEmpty != false }
+    /// True if it is OK, and not because somebody has muted a check. A warning of too few monitors explains no fault.
+    package var isSilent: Bool {
+        (status == .ok || Array(checks.keys) == ["MON_NO_REDUNDANCY"]) && mutes?.isEmpty != false
+    }
 }

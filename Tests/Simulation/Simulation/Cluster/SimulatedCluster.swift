@@ -305,7 +305,10 @@ public final class SimulatedCluster {
 
     func startOSD(_ index: Int) throws {
         guard let disk = disks[index] else { preconditionFailure("osd.\(index) has no disk") }
-        osds[index] = try SimulatedOSD(disk: disk, incarnation: incarnation(), clock: clock(), cluster: self)
+        // After every third process, the machine has rebooted.
+        let number = incarnation()
+        osds[index] = try SimulatedOSD(
+            disk: disk, incarnation: (number / 3) << 32 | number, clock: clock(), cluster: self)
     }
 
     package func killOSD(_ index: Int) {

@@ -24,7 +24,6 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     private(set) var core: OSDCore<SimulatedOSD>!
     private(set) var ceph: SimulatedCephListener!
     private var monitor: MonitorClient<SimulatedOSD>!
-    private var probes: LinkProbes
     private var isDiskBusy = false
     private var awaitsLatency = false
     /// How many times slower its disk is than a fast one. If it is slower than messages, other members finish first.
@@ -35,7 +34,6 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         self.disk = disk
         self.clock = clock
         self.cluster = cluster
-        probes = LinkProbes(of: id)
         let mayBeSlow = cluster.layout.stressesDisks && !cluster.options.seeksStaleReads
         slowness = mayBeSlow ? [1, 1, 10, 100].randomElement(using: &cluster.random) ?? 1 : 1
         disk.device.clock = { [weak events = cluster.events] in events?.now ?? 0 }
@@ -53,13 +51,15 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
             monitors: cluster.monitorEndpoints(), cluster: cluster.id, authenticator: authenticator, environment: self)
         monitor.start()
         tick()
-        if cluster.layout.hasAddresses { probeLinks() }
     }
 
-    /// The machine loses power.
+    /// The process ends, and the disk loses what was not flushed. Every other process has a witness.
     func kill() {
         for event in CompressionEvent.allCases {
             cluster.compressionEvents[event, default: 0] += event.count(in: store.counters)
+        }
+        if isAlive, identity.incarnation.isMultiple(of: 2) {
+            SimulatedWitness.start(ExitNotice(osd: core.id, incarnation: core.incarnation), disk.key, in: cluster)
         }
         isAlive = false
         messenger.kill()
@@ -77,6 +77,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     private func tick() {
         guard isAlive else { return }
         messenger.core.deadHostSeconds = monitor.deadHostSeconds
+        messenger.core.reportsAllRefusals = monitor.map?.supports(.brokenLinks) == true
         core.tick()
         if cluster.options.compresses, disk.compressesHotData, let map = monitor.map {
             store.setCompression(map.compressionPolicies, delaySeconds: 0)
@@ -134,33 +135,10 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         return led.count
     }
 
-    // MARK: Probes
-
-    private func probeLinks() {
-        if let map = monitor.map {
-            let (expired, targets) = probes.startNextRound(in: map)
-            expired.forEach(messenger.core.close)
-            for target in targets {
-                let session = messenger.connect(to: target.endpoint, expecting: .osd(target.osd))
-                probes.started(session, to: target)
-                messenger.send(.heartbeat(.probe(bytes: 0, isReply: false)), to: session)
-            }
-        }
-        messenger.after(UInt64(LinkProbes.roundMilliseconds) * 1000) { [weak self] in self?.probeLinks() }
-    }
-
-    private func receivedProbe(bytes: UInt16, isReply: Bool, on session: SessionID) {
-        guard isReply else { return messenger.send(.heartbeat(.probe(bytes: bytes, isReply: true)), to: session) }
-        guard probes.owns(session) else { return }
-        guard probes.answered(on: session) else { return messenger.core.close(session) }
-        messenger.send(.heartbeat(.probe(bytes: LinkProbes.largeBytes, isReply: false)), to: session)
-    }
-
     // MARK: OSDEnvironment
 
     var nowMilliseconds: UInt64 { clock.milliseconds }
     var isDiskRotational: Bool { cluster.layout.claimsRotation || slowness == 100 && !cluster.areDisksFast }
-    var linkFaults: [LinkFault] { probes.faults }
     var wallNanoseconds: UInt64 { cluster.wallMicroseconds(of: identity.entity) * 1000 }
     func requestTurn() {
         cluster.events.after(20) { [weak self] in
@@ -245,8 +223,6 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     func received(_ message: Message, from session: SessionID) {
         if case .monitor(let message) = message, monitor.owns(session) {
             monitor.received(message, from: session)
-        } else if case .heartbeat(let heartbeat) = message, let bytes = heartbeat.probeBytes {
-            receivedProbe(bytes: bytes, isReply: heartbeat.isReply, on: session)
         } else {
             let before = store.counters.blockingReads
             core.received(disk.takesFlatWrites ? message : message.inGeneralFormat, from: session)
@@ -263,7 +239,6 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     }
     func opened(_ session: SessionID, peer: PeerIdentity, resumed: Bool) {
         if monitor.owns(session) { return monitor.opened(session, peer: peer, resumed: resumed) }
-        if probes.owns(session) { return }
         let name: PeerName =
             if case .osd(let id) = peer.entity {
                 .osd(id, incarnation: peer.incarnation)

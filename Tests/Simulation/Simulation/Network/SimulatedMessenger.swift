@@ -28,13 +28,14 @@ final class SimulatedMessenger: MessengerEnvironment, Listener {
     private let hasKeys: Bool
     var connections: [ConnectionID: MessengerConnection] = [:]
 
+    /// With `place`, the network treats the process like that one.
     init(
-        _ identity: Identity, authenticator: (any Authenticator)?, of process: any NetworkProcess,
-        in network: SimulatedNetwork
+        _ identity: Identity, at place: Entity? = nil, authenticator: (any Authenticator)?,
+        of process: any NetworkProcess, in network: SimulatedNetwork
     ) {
         self.process = process
         self.network = network
-        entity = identity.entity
+        entity = place ?? identity.entity
         hasKeys = authenticator != nil
         core = MessengerCore(identity: identity, authenticator: authenticator, environment: self)
     }

@@ -15,6 +15,7 @@ final class HealthOracle {
     private let run: Circumstances
     private var query: (number: UInt64, time: UInt64)?
     private var lastQuery: UInt64 = 0
+    private var lastWarning: UInt64 = 0
     /// Since when a pool's rule has found too few OSDs.
     private var unplacedSince: UInt64?
     /// The operations of a slow or hanging disk at each second.
@@ -59,10 +60,12 @@ final class HealthOracle {
             if period.start < run.ago(seconds: limit) { checkNaming(period.fault, report) }
         }
         checkTwins(isReported: report.checks["NVME_HOST_SHARED"] != nil)
-        guard report.isSilent else { return }
+        guard report.isSilent else { return lastWarning = run.now }
         if let unplaced, let unplacedSince, unplacedSince < run.ago(seconds: 20) {
             run.report(.health, "it is OK while a pool's rule finds too few OSDs", "pool \(unplaced.name)")
         }
+        // Under an I/O limit, the requests that have waited for a fault need a while to pass.
+        guard lastWarning < run.ago(seconds: 10) else { return }
         for machine in run.machines where machine.isRunning { checkWait(of: machine) }
     }
 

@@ -23,11 +23,17 @@ struct WaitOracle {
         }
     }
 
+    /// True for a fault of links that the cluster need not overcome. It never gives up a pool's only copy for one.
+    private func mayOutlast(_ fault: Fault) -> Bool {
+        [.firewallRejects, .firewallResets, .cut, .oneWayCut, .wrongMTU].contains(fault.kind)
+            && (!run.map.supports(.brokenLinks) || run.map.poolsInOrder.contains { $0.size == 1 })
+    }
+
     /// The first pool survives the loss of any one host.
     private func checkObjectClients() {
         guard let period = run.soleFault, case let fault = period.fault,
             ![.twoDeadOSDs, .fullDisk].contains(fault.kind),
-            run.keepsQuorum(despite: fault), !run.mayLackSpace
+            run.keepsQuorum(despite: fault), !run.mayLackSpace, !mayOutlast(fault)
         else { return }
         let limit = fault.kind == .hangingDisk ? Self.failoverFromHangingDisk : Self.failover
         for (client, oldest) in run.site.cluster.objectClients {
@@ -45,7 +51,7 @@ struct WaitOracle {
         let reaching = faults.filter { ![.slowDisk, .deadOSD, .twoDeadOSDs, .wrongClock, .handover].contains($0.kind) }
         return reaching.count > 1
             || reaching.contains { fault in
-                [.brokenConnection, .firewallRejects, .firewallResets, .cut, .oneWayCut, .wrongMTU].contains(fault.kind)
+                fault.kind == .brokenConnection || mayOutlast(fault)
                     || !run.keepsQuorum(despite: fault) && !fault.kind.isOfGateway
                     || machine.gateways.allSatisfy(fault.separatesMachines)
             }

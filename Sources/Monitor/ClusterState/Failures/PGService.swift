@@ -1,0 +1,83 @@
+import ClusterMap
+import Protocol
+import Wire
+
+/// Estimates which PGs could serve with some OSDs down and some links broken.
+struct PGService {
+    typealias BrokenLinks = [OSDID: Set<OSDID>]
+
+    private struct PG {
+        var members: [OSDID]
+        var minMembers: Int
+        /// The OSDs that have the newest writes, or know where they are, and how many of them it needs.
+        var sources: [OSDID]
+        var minSources: Int
+
+        func canServe(with osds: [OSDID]) -> Bool {
+            osds.count >= minMembers && sources.count(where: osds.contains) >= minSources
+        }
+    }
+
+    private var pgs: [PG] = []
+
+    /// Covers the PGs of these OSDs. `booting` counts as up.
+    init(of osds: Set<OSDID>, booting: OSDID? = nil, _ map: OSDMap, _ table: PGTable, _ watch: OSDTracker) {
+        for state in PGStates(map, table, watch).all {
+            var members = state.pg.placement.members
+            let isAwaited = state.lacksNewestWrites && booting.map(state.waitingFor.contains) == true
+            if let booting, isAwaited || state.pg.wanted.contains(booting) { members.append(booting) }
+            guard members.contains(where: osds.contains), let pool = map.pools[state.id.pool] else { continue }
+            var sources = watch.completeMembers(of: state, among: state.pg.placement.members)
+            let needed = pool.erasure?.dataShards ?? 1
+            // A PG that has not peered says nothing about its members. The one that came last has missed the most.
+            if !state.isServing, sources.count > needed, let last = sources.max(by: map.hasBootedEarlier) {
+                sources.removeAll { $0 == last }
+            }
+            if isAwaited { sources = state.waitingFor }
+            pgs.append(
+                PG(
+                    members: members, minMembers: Int(pool.minSize), sources: sources,
+                    minSources: isAwaited ? 1 : min(needed, sources.count)))
+        }
+    }
+
+    func unserved(without osds: Set<OSDID>, _ broken: BrokenLinks) -> Int {
+        pgs.count { pg in
+            let rest = pg.members.filter { !osds.contains($0) }
+            return !pg.canServe(with: rest) || rest.contains { broken[$0]?.isDisjoint(with: rest) == false }
+        }
+    }
+
+    /// True if these OSDs include the last source of a PG that could serve with it.
+    func takesLastCopy(_ osds: Set<OSDID>, _ broken: BrokenLinks) -> Bool {
+        pgs.contains { pg in
+            pg.sources.count { !osds.contains($0) } < pg.minSources
+                && pg.sources.contains { source in
+                    pg.canServe(with: pg.members.filter { broken[source]?.contains($0) != true })
+                }
+        }
+    }
+}
+
+extension OSDMap {
+    fileprivate func hasBootedEarlier(_ one: OSDID, than other: OSDID) -> Bool {
+        osds[one]?.upFrom ?? .none < osds[other]?.upFrom ?? .none
+    }
+}
+
+extension OSDTracker {
+    /// Those members of a PG that have all its objects, as far as its primary has reported.
+    package func completeMembers(of state: PGState, among members: [OSDID]) -> [OSDID] {
+        guard state.reported?.contains(.recovering) == true, let primary = state.pg.placement.primary,
+            let recovering = reports[primary]?.statistics.recoveringMembers
+        else { return members }
+        return members.filter { !recovering.contains($0) }
+    }
+}
+
+extension PGState {
+    /// True if the newest writes may be only on OSDs that are down.
+    package var lacksNewestWrites: Bool {
+        pg.placement.primary == nil || reported?.isDisjoint(with: [.down, .incomplete, .recoveryUnfound]) == false
+    }
+}
