@@ -22,6 +22,10 @@ ROWS = {
     "link": "a host loses 5 % of its packets",
     "disk": "a disk takes 100 ms",
     "second": "a host dies while an OSD is aside",
+    "firewall": "the other firewalls reject a host",
+    "cable": "two other hosts lose their cable",
+    "near": "the client's host loses a cable",
+    "mtu": "a host loses large packets",
     "host": "a host is dead",
     "leader": "the leading monitor's host is dead",
 }
@@ -33,6 +37,8 @@ WINDOW = 5
 # A log is trimmed at 4096 entries. So many writes pass that even in a PG with a quarter of the average objects.
 WRITES_BEYOND_LOGS = 600_000
 LONGEST_PAUSE = 900
+# A partial fault may never be overcome. It ends after so many seconds.
+PARTIAL_FAULT = 60
 
 
 class Faults:
@@ -100,6 +106,35 @@ class Faults:
             "all pauses above 1 s together, s": writer.time_in_pauses(start),
             "errors": "none",
         }
+
+    def _pause_during(self, fault: Callable[[], None]) -> dict[str, Value]:
+        writer = self._writer()
+        start = time.monotonic()
+        fault()
+        while not (is_steady := writer.is_steady(start, 2 * WINDOW)) and time.monotonic() < start + PARTIAL_FAULT:
+            time.sleep(0.5)
+        self.cluster.heal()
+        writer.finish()
+        return {
+            "all pauses above 1 s together, s": writer.time_in_pauses(start) if is_steady else "as long as the fault"
+        }
+
+    def firewall(self) -> dict[str, Value]:
+        leader, follower = self._heal()
+        others = [leader, self.cluster.client]
+        return self._pause_during(lambda: self.cluster.firewalls.reject(follower, others, "tcp reset"))
+
+    def cable(self) -> dict[str, Value]:
+        leader, follower = self._heal()
+        return self._pause_during(lambda: self.cluster.loss.start(leader, follower, 100))
+
+    def near(self) -> dict[str, Value]:
+        leader, _ = self._heal()
+        return self._pause_during(lambda: self.cluster.loss.start(leader, self.cluster.client, 100))
+
+    def mtu(self) -> dict[str, Value]:
+        _, follower = self._heal()
+        return self._pause_during(lambda: self.cluster.loss.drop_large(follower))
 
     def gateway(self) -> dict[str, Value]:
         if isinstance(self.cluster, CephHosts):

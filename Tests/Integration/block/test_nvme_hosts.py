@@ -177,6 +177,39 @@ def test_reads_of_a_removed_snapshot_fail(site):
     reader.disconnect()
 
 
+def test_disks_spread_over_the_gateways(site, workspace):
+    addresses = [site.address, site.start_gateway("second")]
+    controllers = []
+    for number in range(24):
+        site.rbd("create", "--size", "1M", f"d{number}")
+        subsystem = site.admit(f"d{number}")
+        controllers.append([Controller(workspace, address, subsystem, HOST) for address in addresses])
+    assert {tuple(path.ana_state() for path in paths) for paths in controllers} == {(1, 2), (2, 1)}
+
+    def states():
+        (host,) = site.nacre.json("nvme", "ls")
+        return [sorted(path["state"] for path in disk["paths"]) for disk in host["disks"]]
+
+    wait_until("all paths are listed", lambda: states() == [["non-optimized", "optimized"]] * 24)
+    assert "rbd/d7 " in site.nacre("nvme", "ls")
+
+
+def test_gateway_without_rights_reports_a_path_error(own_cluster, workspace):
+    site = Site(own_cluster(encrypted=True))
+    site.cluster.create_pool("data")
+    site.rbd("create", "--size", "1M", "--data-pool", "data", "split")
+    keyring, rights = workspace / "narrow", 'profile rbd, allow command "nvme key fetch"'
+    keyring.write_text(
+        site.nacre("auth", "get-or-create", "client.narrow", "mon", rights, "osd", "profile rbd pool=rbd")
+    )
+    address, subsystem = site.start_gateway("narrow", "--id", "narrow", "--keyring", keyring), site.admit("split")
+    narrow = Controller(workspace, address, subsystem, HOST)
+    with pytest.raises(NVMeError) as refusal:
+        narrow.read(0, 4096)
+    assert (refusal.value.status, refusal.value.is_final, narrow.ana_state()) == (0x302, False, 3)
+    assert site.read(subsystem) == bytes(4096)
+
+
 def test_key_is_required_and_replaced(site, workspace):
     def key():
         return site.nacre.json("nvme", "setup", HOST)["key"]

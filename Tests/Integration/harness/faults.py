@@ -36,7 +36,30 @@ class PacketLoss:
         """Loses packets of a host in both directions. With `peer`, only those between the two are lost."""
         for near, far in ("saddr", "daddr"), ("daddr", "saddr"):
             match = f"ip {near} {host.address}" + (f" ip {far} {peer.address}" if peer else "")
-            self._nft(f"add rule bridge loss forward {match} numgen random mod 100 < {percent} drop")
+            self._nft(f"add rule bridge loss forward {match} numgen random mod 100 <= {percent - 1} drop")
+
+    def drop_large(self, host: Host) -> None:
+        """As a switch port with too small an MTU."""
+        for side in "saddr", "daddr":
+            self._nft(f"add rule bridge loss forward ip {side} {host.address} meta length > 1400 drop")
 
     def heal(self) -> None:
         self._nft("flush chain bridge loss forward")
+
+
+class Firewalls:
+    """Rules that refuse a host on the ports of OSDs."""
+
+    def __init__(self) -> None:
+        self._hosts: list[Host] = []
+
+    def reject(self, host: Host, at: list[Host], how: Literal["icmpx port-unreachable", "tcp reset"]) -> None:
+        for other in at:
+            other.run("nft", "add table inet wall; add chain inet wall input { type filter hook input priority 0; }")
+            rule = f"ip saddr {host.address} tcp dport 6800-7568 reject with {how}"
+            other.run("nft", f"add rule inet wall input {rule}")
+        self._hosts += at
+
+    def heal(self) -> None:
+        while self._hosts:
+            self._hosts.pop().run("nft", "delete table inet wall")

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from .commands import Command
-from .faults import PacketLoss, SlowDisk
+from .faults import Firewalls, PacketLoss, SlowDisk
 from .hosts import Host, Hosts
 from .processes import Process, wait_until
 from .workspace import NACRE, SMALL_JOURNAL, Environment, Workspace
@@ -31,6 +31,7 @@ class HostCluster(abc.ABC):
         self.osds = range(len(self.hosts) * osds_per_host)
         self.disks = {osd: SlowDisk(workspace, osd) for osd in slow_disks}
         self.loss = PacketLoss(workspace, self.hosts)
+        self.firewalls = Firewalls()
         self.daemons: dict[str, Process] = {}
         self.ceph_conf = workspace / "ceph.conf"
         # Commands run on this host, so it must stay connected.
@@ -114,6 +115,7 @@ class HostCluster(abc.ABC):
     def heal(self) -> None:
         """Ends all faults of disks and links, and waits until the cluster is whole."""
         self.loss.heal()
+        self.firewalls.heal()
         for disk in self.disks.values():
             disk.heal()
         for host in self.hosts:

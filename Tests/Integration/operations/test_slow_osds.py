@@ -4,6 +4,7 @@ import re
 import time
 
 import pytest
+from harness.disks import Fio
 from harness.erasure import Pool
 from harness.health import wait_for_check, wait_for_health_ok
 from harness.host_clusters import PG_NUM, POOL, NacreHosts
@@ -97,6 +98,32 @@ def test_osd_with_a_sick_disk_is_set_aside(scene):
     assert re.search(rf"(?s)osd\.{scene.sick} is demoted.*osd\.{scene.sick} is set aside", scene.log())
     wait_for_check(scene.admin, "OSD_SLOW", f"osd.{scene.sick}", "its disk")
     wait_for_check(scene.admin, "PG_DEGRADED")
+    scene.finish()
+
+
+def test_sick_disk_is_found_under_large_and_parallel_writes(scene):
+    scene.create_filled_image("large", 256)
+    load = Fio(scene.on(scene.client), *scene.fio_target("large"), "--rw=randwrite", "--bs=64k", "--iodepth=8")
+    start = time.monotonic()
+    scene.disks[scene.sick].imitate("sick")
+    scene.wait_until_aside()
+    print(f"set aside after {time.monotonic() - start:.0f} s")
+    load.finish()
+    scene.finish()
+
+
+def test_osd_that_keeps_standing_still_is_set_aside(scene):
+    daemon = scene.daemons[f"osd.{scene.sick}"]
+
+    def stall():
+        daemon.freeze()
+        time.sleep(4)
+        daemon.resume()
+        time.sleep(1.5)
+        return scene.has(slow="set-aside")
+
+    wait_until("it is set aside", stall)
+    wait_for_check(scene.admin, "OSD_SLOW", f"osd.{scene.sick}", "its machine stands still")
     scene.finish()
 
 

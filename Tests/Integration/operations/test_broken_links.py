@@ -1,0 +1,159 @@
+"""One cable, one firewall rule or one wrong address stops nobody else."""
+
+import socket
+import time
+
+import pytest
+from harness.faults import Firewalls, PacketLoss
+from harness.host_clusters import NacreHosts
+from harness.processes import wait_until
+from harness.single_writer import SingleWriter
+
+pytestmark = pytest.mark.long
+
+
+@pytest.fixture
+def cluster(hosts):
+    """Three hosts, each with an image of its name. The first has the leading monitor."""
+    hosts.start()
+    for host in hosts:
+        hosts[0].nacre("rbd", "create", "--size", "64M", host.name)
+    leader = hosts[0].nacre.json("quorum_status")["quorum_leader_name"]
+    return sorted(hosts, key=lambda host: not (host.path / f"mon.{leader}").exists())
+
+
+def start_writers(hosts, check_times):
+    writers = [SingleWriter(host.run, f"nbd://127.0.0.1/rbd/{host.name}") for host in hosts]
+    if check_times:
+        # An OSD that has just started assumes that it has granted leases of 5 s.
+        time.sleep(5)
+    return writers
+
+
+def marked_down(host):
+    return [line for line in host.nacre("log", "last", 1000).splitlines() if "is marked down" in line]
+
+
+def wait_for_health(host, text):
+    wait_until(f"health says '{text}'", lambda: text in host.nacre("health", "detail"))
+
+
+def check_pauses(writers, start, limit, check_times):
+    for writer in writers:
+        wait_until("the client writes steadily", lambda writer=writer: writer.is_steady(start, 3))
+        writer.finish()
+    pauses = [writer.time_in_pauses(start) for writer in writers]
+    print("pauses:", pauses)
+    assert max(pauses) <= limit or not check_times
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize("how", ["icmpx port-unreachable", "tcp reset"])
+def test_rejected_host_goes_down_alone(cluster, check_times, how):
+    *others, victim = cluster
+    writers, firewalls, start = start_writers(others, check_times), Firewalls(), time.monotonic()
+    firewalls.reject(victim, others, how)
+    wait_for_health(others[0], "check the link, the firewalls")
+    check_pauses(writers, start, 3, check_times)
+    (line,) = marked_down(others[0])
+    assert ": it" in line and f"on {victim.name}" in others[0].nacre("health", "detail")
+    firewalls.heal()
+    victim.wait_until_healthy()
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize("near", [0, 1], ids=["at the leader", "between followers"])
+def test_every_host_is_served_without_one_cable(cluster, hosts, workspace, check_times, near):
+    loss, between = PacketLoss(workspace, hosts), cluster[1 - near]
+    writers, start = start_writers(cluster, check_times), time.monotonic()
+    loss.start(cluster[near], cluster[2], 100)
+    wait_for_health(between, "gets no packets from the hosts of")
+    check_pauses(writers, start, 5, check_times)
+    assert len(marked_down(between)) == 1
+    loss.heal()
+    between.wait_until_healthy()
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize("role", ["leader", "follower"])
+def test_wrong_mtu_stops_only_its_host(cluster, hosts, workspace, check_times, role):
+    victim, *others = cluster if role == "leader" else reversed(cluster)
+    loss, writers, start = PacketLoss(workspace, hosts), start_writers(others, check_times), time.monotonic()
+    loss.drop_large(victim)
+    wait_for_health(others[0], "the same MTU")
+    check_pauses(writers, start, 10, check_times)
+    loss.heal()
+    victim.wait_until_healthy()
+    assert len(marked_down(others[0])) == 1
+
+
+def test_duplicate_address_skips_no_lease(cluster, hosts):
+    """The real host still runs, and may answer the reads of its own clients."""
+    client, _, victim = cluster
+    (writer,) = start_writers([client], False)
+    twin = hosts.add()
+    twin.remove_address()
+    twin.add_address(victim.address)
+    victim.disconnect()
+    for host in cluster[:2]:
+        host.ip("neigh", "flush", "all")
+    (line,) = wait_until("the OSD is down", lambda: marked_down(client))
+    writer.wait_for_progress()
+    writer.finish()
+    assert "has ended" not in line and "it stopped" not in line
+
+
+@pytest.mark.timed
+def test_killed_osd_needs_no_lease_to_end(workspace, check_times):
+    cluster = NacreHosts(workspace, slow_disks=())
+    cluster.start()
+    cluster.create_filled_image("vm", 16)
+    writer = SingleWriter(cluster.on(cluster.client), cluster.uri("vm"))
+    start = time.monotonic()
+    cluster.daemons["osd.0"].kill()
+    wait_until("the OSD is down", lambda: marked_down(cluster.client))
+    writer.wait_for_progress()
+    writer.finish()
+    print("pause:", writer.longest_pause(start))
+    assert writer.longest_pause(start) < 0.5 or not check_times
+    cluster.stop()
+
+
+def test_gateway_serves_again_after_its_address_was_blocked(cluster):
+    admin, victim, _ = cluster
+    victim.write_image(f"rbd/{victim.name}", b"x" * 4096)
+    writer = SingleWriter(victim.run, f"nbd://127.0.0.1/rbd/{victim.name}")
+    admin.nacre("osd", "blocklist", "add", victim.address)
+    assert writer.process.wait() != 0
+    wait_for_health(admin, "its address is on the blocklist")
+    admin.nacre("osd", "blocklist", "rm", victim.address)
+    wait_until(
+        "it serves",
+        lambda: victim.run.succeeds("qemu-io", "-fraw", "-cwrite 0 4k", f"nbd://127.0.0.1/rbd/{victim.name}"),
+    )
+    admin.wait_until_healthy()
+
+
+def test_spare_monitor_takes_the_vote_of_a_host_that_is_out(cluster, hosts):
+    admin, victim, _ = cluster
+    spare = hosts.add()
+    spare.join(admin)
+    admin.nacre("config", "set", "mon", "mon_osd_down_out_interval", 1)
+    victim.process.kill()
+    wait_until("the spare votes", lambda: spare.name in admin.voters())
+    assert len(admin.voters()) == 3 and "MON_DOWN" not in admin.nacre("health", "detail")
+
+
+def test_join_takes_the_port_of_the_first_monitor_or_fails(hosts):
+    first, second, third = hosts
+    first.up("--mon-listen", f"{first.address}:6790", "--osds", 1)
+    second.join(first)
+    with third.entered(), socket.create_server((third.address, 6790)):
+        third.up("--join", first.invite(), wait=False)
+        assert third.process.wait() != 0 and "monitor cannot start" in third.process.output
+    third.join(first)
+    first.wait_for_quorum(3)
+    assert first.nacre("mon", "dump").count(":6790") == 3
+    for name in first.voters()[1:]:
+        first.nacre("mon", "rm", name)
+    wait_for_health(first, "MON_NO_REDUNDANCY")
