@@ -258,6 +258,16 @@ class CephHosts(HostCluster):
         self.rbd("pool", "init", POOL)
         wait_until("Ceph is whole", self.is_whole, longest_pause=2)
 
+    def heal(self) -> None:
+        """An OSD of Ceph exits when it was marked down more than five times."""
+        self.firewalls.heal()
+        for osd in self.osds:
+            if not (daemon := self.daemons[f"osd.{osd}"]).is_running:
+                daemon.wait()
+                again = self.on(self.host_of(osd), "ceph-osd", "-i", osd, env=self._disk_env(osd))
+                self.daemons[f"osd.{osd}"] = again.spawn(f"osd.{osd}", "-d")
+        super().heal()
+
     def _create_keys(self) -> None:
         """All share one keyring, which new monitors import."""
         authtool = self.on(self.client, "ceph-authtool", self.workspace / "keyring")
