@@ -87,8 +87,7 @@ def test_wrong_mtu_stops_only_its_host(cluster, hosts, workspace, check_times, r
     assert len(marked_down(others[0])) == 1
 
 
-def test_duplicate_address_skips_no_lease(cluster, hosts):
-    """The real host still runs, and may answer the reads of its own clients."""
+def test_duplicate_address_is_not_taken_for_an_exit(cluster, hosts):
     client, _, victim = cluster
     (writer,) = start_writers([client], False)
     twin = hosts.add()
