@@ -83,12 +83,28 @@ import Wire
         #expect(markDowns == 3)
     }
 
-    @Test func linkFaultKeepsTheOnlyCopy() throws {
+    @Test func linkFaultKeepsTheOnlyCopyAndMovesPrimariesToTheHostBetween() throws {
         try world.command(
             admin, 3, "osd pool set", ["pool": "rbd", "var": "size", "val": "1", "yes-i-really-mean-it": "true"])
         try #require(world.map.poolsInOrder[0].size == 1)
         run(seconds: 1)
         run(seconds: 30, silent: [(0, 2), (2, 0)])
+        #expect(down == [] && avoided == [0, 2])
+        let pool = world.map.poolsInOrder[1]
+        #expect(pool.groups.allSatisfy { world.map.placement(of: $0).primary == osds[1].id })
+        run(seconds: 20)
+        #expect(down == [] && avoided == [])
+    }
+
+    @Test mutating func restartedOSDStaysDownWhileItReportsItsFault() {
+        run(seconds: 1)
+        run(seconds: 2, refused: [(2, 0), (2, 1)])
+        world.core.sessionClosed(osds[2].session)
+        osds[2].incarnation += 1000
+        osds[2].session = world.open(.osd(osds[2].id))
+        run(seconds: 30, refused: [(2, 0), (2, 1)])
+        #expect(down == [2] && markDowns == 1)
+        run(seconds: 4)
         #expect(down == [])
     }
 

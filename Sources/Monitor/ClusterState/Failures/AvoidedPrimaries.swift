@@ -2,12 +2,14 @@ import CRUSH
 import ClusterMap
 import Wire
 
-/// Moves primaries away from the hosts that some clients cannot reach, so that a host in between serves them.
+/// Moves primaries away from the hosts that some clients or peers cannot reach, so that a host in between serves them.
 struct AvoidedPrimaries {
     enum Observer: Hashable {
         case client(SessionID)
         /// The clients on the host of an OSD that a fault keeps down. They may not reach the leader yet.
         case host(ItemID)
+        /// The OSDs at the ends of broken links, if none of them may go down.
+        case peers
         /// A new leader keeps the choice of the last one until the reports have reached it.
         case formerLeader
     }
@@ -24,14 +26,16 @@ struct AvoidedPrimaries {
         let avoided = map.osds.filter(\.value.isAvoided).map(\.key)
         guard !avoided.isEmpty else { return }
         let domains = FailureDomains(map)
-        record(avoided.map { domains[$0] }, unreachableFrom: .formerLeader, now: now)
+        let isBridged = 2 * Set(avoided.map { domains[$0] }).count > domains.withUpOSD.count
+        record(avoided.map { domains[$0] }, unreachableFrom: isBridged ? .peers : .formerLeader, now: now)
     }
 
     mutating func record(_ domains: [ItemID], unreachableFrom observer: Observer, now: UInt64) {
         for domain in domains { needs[observer, default: [:]][domain] = now + Self.holdMilliseconds }
     }
 
-    /// The OSDs to avoid. They are whole domains, and at most half of them: no client can put all load on a few hosts.
+    /// The OSDs to avoid. They are whole domains. Clients add some only up to half of all domains, so that no client can
+    /// put all load on a few hosts.
     mutating func choose(_ links: LinkTable, _ map: OSDMap, _ domains: @autoclosure () -> FailureDomains, now: UInt64)
         -> Set<OSDID>
     {
@@ -57,7 +61,7 @@ struct AvoidedPrimaries {
         let ranked = Set(needs.values.map { domains.withUpOSD.intersection($0.keys) }).map { need in
             (need, [need.isSubset(of: avoided) ? 0 : 1, need.count] + need.map { Int($0.rawValue) }.sorted())
         }
-        var chosen: Set<ItemID> = []
+        var chosen = domains.withUpOSD.intersection((needs[.peers] ?? [:]).keys)
         for (need, _) in ranked.sorted(by: { $0.1.lexicographicallyPrecedes($1.1) })
         where 2 * chosen.union(need).count <= domains.withUpOSD.count {
             chosen.formUnion(need)

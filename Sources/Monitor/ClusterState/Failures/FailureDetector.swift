@@ -47,6 +47,11 @@ package struct FailureDetector {
             (self.map, self.pgs, self.watch, self.now) = (map, pgs, watch, now)
         }
 
+        /// False if the OSD has stopped reporting. A new leader has not heard all OSDs yet.
+        func isRunning(_ osd: OSDID) -> Bool {
+            watch.links.lastHeard[osd] == nil || watch.links.isAlive(osd, since: 0, now: now)
+        }
+
         /// The faults between OSDs that are up, or booting.
         func faults(with booting: OSDID? = nil) -> [LinkTable.Fault] {
             watch.links.faults(now: now).filter {
@@ -209,7 +214,8 @@ package struct FailureDetector {
     /// that they do not.
     private func isHung(_ osd: OSDID, _ faults: [LinkTable.Fault], _ context: Context) -> Bool {
         guard faults.allSatisfy({ $0.link.symptom == .noHeartbeats }),
-            !context.faults().contains(where: { $0.link.from == osd })
+            !context.faults().contains(where: { $0.link.from == osd }),
+            !context.watch.links.hasJustRecovered(osd, now: context.now)
         else { return false }
         return faults.contains { context.now - $0.since >= 2 * context.watch.links.times.heartbeat }
             || !PGService(of: [osd], context.map, context.pgs, context.watch).takesLastCopy([osd], [:])
@@ -244,7 +250,10 @@ package struct FailureDetector {
         }
         let service = PGService(of: Set(cover.peers.keys), context.map, context.pgs, context.watch)
         let chosen = cover.best(keeping: Set(kept.map(\.key)), service)
-        if chosen.isEmpty { nextChoice = context.now + context.watch.links.times.deadHost / 2 }
+        if chosen.isEmpty {
+            nextChoice = context.now + context.watch.links.times.deadHost / 2
+            primaries.record(cover.endsToBridge(service).map { domains[$0] }, unreachableFrom: .peers, now: context.now)
+        }
         let admitted = chosen.intersection(due).sorted().filter { osd in
             // The reports of a cut between rooms arrive one by one.
             admits(osd, cover.peers[osd]?.sorted() ?? [])
@@ -292,14 +301,15 @@ package struct FailureDetector {
             }
     }
 
-    /// False while an OSD has a fault with one that is up, unless more PGs could serve with it.
+    /// False while an OSD has a fault with one that is up and runs, unless more PGs could serve with it.
     package mutating func admitsBoot(of osd: OSDID, _ context: Context) -> Bool {
         let faults = context.faults(with: osd)
-        guard faults.contains(where: { $0.link.from == osd }) else { return true }
+        guard faults.contains(where: { $0.link.from == osd && context.isRunning($0.link.to) }) else { return true }
         guard let cover = cover(of: faults, context) else { return false }
         let service = PGService(of: Set(cover.peers.keys), booting: osd, context.map, context.pgs, context.watch)
         let chosen = cover.best(keeping: [osd], service)
-        return service.unserved(without: chosen, cover.peers) < service.unserved(without: [osd], cover.peers)
+        return service.unserved(without: chosen, cover.peers, bridging: true)
+            < service.unserved(without: [osd], cover.peers, bridging: true)
     }
 
     /// The OSDs that should not be primaries. Call this with every tick.

@@ -29,10 +29,11 @@ struct LinkCover {
     func degree(of osd: OSDID) -> Int { Set((peers[osd] ?? []).map { domains[$0] }).count }
 
     /// The choice that leaves the fewest PGs without service, and none of the `kept` OSDs down. It is empty if no choice
-    /// improves on the broken links.
+    /// improves on the broken links, or if more PGs serve through primaries that reach both ends.
     func best(keeping kept: Set<OSDID>, _ service: PGService) -> Set<OSDID> {
         guard let first = cover(keeping: kept) else { return [] }
-        var best = (osds: Set<OSDID>(), unserved: service.unserved(without: [], peers))
+        let bridged = service.unserved(without: [], peers, bridging: true)
+        var best = (osds: Set<OSDID>(), unserved: min(service.unserved(without: [], peers), bridged + 1))
         for osds in [first, cover(keeping: kept.union(first))].compactMap(\.self) {
             let unserved = service.unserved(without: osds, peers)
             if unserved < best.unserved, !service.takesLastCopy(osds.subtracting(silent), peers) {
@@ -40,6 +41,12 @@ struct LinkCover {
             }
         }
         return best.osds
+    }
+
+    /// The OSDs that should not be primaries if all stay up. It is empty if that helps no PG.
+    func endsToBridge(_ service: PGService) -> [OSDID] {
+        let helps = service.unserved(without: [], peers, bridging: true) < service.unserved(without: [], peers)
+        return helps && silent.isEmpty ? peers.keys.sorted() : []
     }
 
     /// Takes the OSD with the most faults, until no fault is left. Nil if both ends of a link must stay.

@@ -45,6 +45,8 @@ package struct LinkTable {
     private var reports: [OSDID: [Link: (first: UInt64, last: UInt64)]] = [:]
     private var probes: [OSDID: [LinkFault]] = [:]
     private var clients: [SessionID: ClientFaults] = [:]
+    /// When each OSD last withdrew a report.
+    private var lastWithdrawal: [OSDID: UInt64] = [:]
     /// When the leader last heard each OSD, whether it is up or down.
     package private(set) var lastHeard: [OSDID: UInt64] = [:]
 
@@ -65,7 +67,8 @@ package struct LinkTable {
     }
 
     /// The reporter hears the peer again, or at least its host.
-    package mutating func withdraw(_ failure: OSDFailure) {
+    package mutating func withdraw(_ failure: OSDFailure, now: UInt64) {
+        lastWithdrawal[failure.reporter] = now
         for symptom: Symptom in failure.isHostSilent ? [.silentHost] : [.silentHost, .noHeartbeats, .refusal] {
             reports[failure.target]?[Link(from: failure.reporter, to: failure.target, symptom: symptom)] = nil
         }
@@ -91,7 +94,9 @@ package struct LinkTable {
     /// Forgets the links of OSDs that went up or down.
     mutating func handleMapChange(_ changed: [OSDID], from before: OSDMap, to after: OSDMap) {
         let osds = Set(changed.filter { before.incarnation(of: $0) != after.incarnation(of: $0) })
-        for osd in changed where after.osds[osd] == nil { (lastHeard[osd], probes[osd]) = (nil, nil) }
+        for osd in changed where after.osds[osd] == nil {
+            (lastHeard[osd], lastWithdrawal[osd], probes[osd]) = (nil, nil, nil)
+        }
         guard !osds.isEmpty else { return }
         for osd in osds { reports[osd] = nil }
         reports = reports.mapValues { $0.filter { !osds.contains($0.key.from) } }
@@ -128,6 +133,11 @@ package struct LinkTable {
     package func mayBeReached(_ osd: OSDID, byOneOf gateways: Int, now: UInt64) -> Bool {
         let reporters = Set(clients.values.filter { $0.osds[osd] != nil && $0.name.contains("nbd@") }.map(\.name))
         return max(1, reporters.count) < gateways && isAlive(osd, since: 0, now: now)
+    }
+
+    /// True if one of the OSD's links has just begun to work again. The other direction needs a moment longer.
+    func hasJustRecovered(_ osd: OSDID, now: UInt64) -> Bool {
+        lastWithdrawal[osd].map { now < $0 + times.refusalLifetime } ?? false
     }
 
     /// True if the OSD has run at this time or later, and still reports.

@@ -41,10 +41,14 @@ struct PGService {
         }
     }
 
-    func unserved(without osds: Set<OSDID>, _ broken: BrokenLinks) -> Int {
+    /// Members talk only to their primary. With `bridging`, a PG therefore serves across a broken link if one of its
+    /// members has no such link.
+    func unserved(without osds: Set<OSDID>, _ broken: BrokenLinks, bridging: Bool = false) -> Int {
         pgs.count { pg in
             let rest = pg.members.filter { !osds.contains($0) }
-            return !pg.canServe(with: rest) || rest.contains { broken[$0]?.isDisjoint(with: rest) == false }
+            guard pg.canServe(with: rest) else { return true }
+            return rest.contains { broken[$0]?.isDisjoint(with: rest) == false }
+                && !(bridging && rest.contains { broken[$0]?.isSubset(of: osds) ?? true })
         }
     }
 

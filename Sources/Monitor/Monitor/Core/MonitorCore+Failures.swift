@@ -93,7 +93,7 @@ extension MonitorCore {
             draft.set(osd, record)
             let text =
                 record.isAvoided
-                ? "hands its PGs to other primaries: some clients cannot reach it" : "may be primary again"
+                ? "hands its PGs to other primaries: some clients or peers cannot reach it" : "may be primary again"
             if record.isUp { logEvent("\(osd) \(text)", record.isAvoided ? .warning : .info, &draft) }
         }
     }

@@ -73,7 +73,7 @@ extension MonitorCore {
         // The OSD will ask again.
         if draft.map.flags.contains(.noUp) || record.isSetAside(incarnation: boot.incarnation) { return true }
         guard arbiter.admitsBoot(of: boot.id, now: process.nowMilliseconds),
-            record.incarnation != boot.incarnation || failureDetector.admitsBoot(of: boot.id, failureContext)
+            failureDetector.admitsBoot(of: boot.id, failureContext)
         else { return true }
         // The OSD has not received all maps yet. If it came up now, its peers would have to wait until it has caught
         // up. The OSD repeats its boot request. Every new epoch sends it several maps, so it catches up however fast

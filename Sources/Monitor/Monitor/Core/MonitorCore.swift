@@ -229,15 +229,16 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             }
             // A reporter that is about to go down may itself be at fault.
             guard let reporter = map.osds[failure.reporter], failure.target != failure.reporter,
-                !reporter.isUp || proposed?.map.isUp(failure.reporter) != false,
-                session.osdIncarnation.map({ $0 == reporter.incarnation }) ?? true
+                !reporter.isUp
+                    || proposed?.map.isUp(failure.reporter) != false
+                        && session.osdIncarnation ?? reporter.incarnation == reporter.incarnation
             else { return }
             handleFailureReport(failure)
         case .failureWithdrawn(let failure):
             guard session.peer.osd == failure.reporter else {
                 return refuse(session, "a report of \(failure.reporter)")
             }
-            watch.links.withdraw(failure)
+            watch.links.withdraw(failure, now: process.nowMilliseconds)
         case .alive(let osd, let incarnation, let epoch):
             guard session.peer.osd == osd else { return refuse(session, "a liveness report for \(osd)") }
             guard !detectLostEpoch(epoch, knownBy: session.peer, id) else { return }

@@ -15,8 +15,12 @@ struct LinkHealth {
     private static let lastingMilliseconds: UInt64 = 5000
 
     private func isRunning(_ osd: OSDID) -> Bool {
+        isHeard(osd) && map.osds[osd]?.isKnownDead == false
+    }
+
+    /// Also true for the next process of an OSD that has ended, if it reports faults before its boot.
+    private func isHeard(_ osd: OSDID) -> Bool {
         links.lastHeard[osd].map { view.nowMilliseconds < $0 + Self.lastingMilliseconds } == true
-            && map.osds[osd]?.isKnownDead == false
     }
 
     func check(_ add: ClusterView.AddCheck) {
@@ -46,7 +50,7 @@ struct LinkHealth {
 
     private var peerFindings: [(osd: OSDID, line: String)] {
         let faults = links.faults(now: view.nowMilliseconds).filter {
-            isRunning($0.link.from) && isRunning($0.link.to)
+            isHeard($0.link.from) && isRunning($0.link.to)
                 && (!map.isUp($0.link.from) || $0.duration >= Self.lastingMilliseconds)
         }
         return Dictionary(grouping: faults, by: \.link.from).sorted { $0.key < $1.key }.map { osd, faults in

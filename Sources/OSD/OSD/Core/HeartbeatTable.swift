@@ -105,13 +105,17 @@ struct HeartbeatTable {
     }
 
     /// The heartbeats of a new round. A few of them fill a segment, so that a link with a wrong MTU carries none.
-    mutating func nextRound(in map: OSDMap, now: UInt64, segmentBytes: (OSDID) -> UInt32?) -> [(OSDID, Heartbeat)] {
+    /// An OSD that tests its links before a boot pads all.
+    mutating func nextRound(in map: OSDMap, padsAll: Bool, now: UInt64, segmentBytes: (OSDID) -> UInt32?)
+        -> [(OSDID, Heartbeat)]
+    {
         (lastPing, round) = (now, round + 1)
-        let stride = (peers.count - 1) / OSDLimits.paddedHeartbeats + 1
+        let stride = padsAll ? 1 : (peers.count - 1) / OSDLimits.paddedHeartbeats + 1
         return peers.sorted { $0.key < $1.key }.enumerated().map { index, peer in
             var heartbeat = Heartbeat(isReply: false, stamp: now, epoch: map.epoch, lease: peer.value.wantedLease)
             if map.supports(.brokenLinks), (index + round).isMultiple(of: stride) {
-                heartbeat.padding = UInt16(min(segmentBytes(peer.key) ?? 0, OSDLimits.longestPadding))
+                heartbeat.padding = UInt16(
+                    min(segmentBytes(peer.key) ?? (padsAll ? .max : 0), OSDLimits.longestPadding))
             }
             return (peer.key, heartbeat)
         }

@@ -26,7 +26,7 @@ extension OSDCore {
 
     private func pingPeers() {
         guard let map, !isDiskHanging else { return }
-        let round = heartbeats.nextRound(in: map, now: environment.nowMilliseconds) {
+        let round = heartbeats.nextRound(in: map, padsAll: !isServing, now: environment.nowMilliseconds) {
             sessions.session(to: $0).flatMap(environment.transportState)?.segmentBytes
         }
         for (osd, heartbeat) in round { if let session = session(to: osd) { send(.heartbeat(heartbeat), to: session) } }

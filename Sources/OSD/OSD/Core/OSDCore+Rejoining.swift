@@ -2,9 +2,9 @@ import ClusterMap
 import Protocol
 import Wire
 
-/// How an OSD comes up again after it was marked down while it was alive.
+/// How an OSD comes up again after it was marked down.
 struct RejoinState {
-    /// The OSDs that this one shared PGs with until it was marked down.
+    /// The OSDs that this one shared PGs with until it was marked down, or will share some with.
     private(set) var peers: Set<OSDID> = []
     /// When a map last showed this OSD up, and when one last showed it down.
     private var upSince: UInt64 = 0
@@ -13,7 +13,17 @@ struct RejoinState {
     /// The delay before the next boot, if this OSD was up only briefly.
     private var pause: UInt64 = 0
 
-    mutating func recordUp(now: UInt64) { upSince = now }
+    /// True from the first test of a new process's links until its boot.
+    private var isStarting = false
+
+    /// A new process finds its OSD down, perhaps for a fault that remains. So it tests its links too.
+    mutating func recordStart(of osd: OSDID, in map: OSDMap, now: UInt64) {
+        guard !isStarting, map.supports(.brokenLinks), let record = map.osds[osd], !record.isUp, record.downAt != .none
+        else { return }
+        (peers, downSince, isStarting) = (map.futurePeers(of: osd), now, true)
+    }
+
+    mutating func recordUp(now: UInt64) { (upSince, isStarting) = (now, false) }
 
     /// An OSD that is set aside has no backoff of its own: the monitors decide when it returns.
     mutating func recordDown(peers: Set<OSDID>, isSetAside: Bool, now: UInt64) {
@@ -38,9 +48,24 @@ struct RejoinState {
         guard now - downSince >= 2 * times.deadHost else { return false }
         // A peer that has failed since may have been the only other witness of a PG.
         let downAt = map.osds[osd]?.downAt ?? .none
-        return hasInactivePG()
+        return isStarting || hasInactivePG()
             || map.supports(.brokenLinks)
                 && peers.contains { map.osds[$0].map { !$0.isUp && $0.downAt >= downAt } == true }
+    }
+}
+
+extension OSDMap {
+    /// The OSDs that share PGs with this one once all are up.
+    fileprivate func futurePeers(of osd: OSDID) -> Set<OSDID> {
+        var (map, buffer, peers) = (self, PlacementBuffer(), Set<OSDID>())
+        if let kept = osds[osd]?.keptReweight { map.osds[osd]?.reweight = kept }
+        for pool in poolsInOrder {
+            for seed in 0..<pool.groupCount {
+                map.place(seed, in: pool, allUp: true, into: &buffer)
+                if buffer.up.contains(osd) { peers.formUnion(buffer.up) }
+            }
+        }
+        return peers.subtracting([osd, .none])
     }
 }
 
@@ -59,7 +84,8 @@ extension OSDCore {
             for osd in heartbeats.peers.keys { heartbeats.peers[osd]?.lastHeard = now }
             return
         }
-        rejoining.recordDown(peers: Set(heartbeats.peers.keys), isSetAside: isSetAside, now: now)
+        let future = map.flatMap { $0.supports(.brokenLinks) && !hasLeft ? $0.futurePeers(of: id) : nil } ?? []
+        rejoining.recordDown(peers: future.union(heartbeats.peers.keys), isSetAside: isSetAside, now: now)
         heartbeats.peers.removeAll()
         guard !hasLeft else { return }
         let condition = isSetAside ? "its disk and its links are fast again" : "all its peers answer"

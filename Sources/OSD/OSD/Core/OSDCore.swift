@@ -387,7 +387,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         // Once the OSD is up, others wait for its replies. It cannot reply before it has processed all past epochs.
         let isCatchingUp = newEpochs >= OSDLimits.catchUpEpochs
         newEpochs = 0
-        let mayBoot = !isUpInMap && !hasLeft && !isCatchingUp && !isDiskHanging && probeOtherRoom() && isFitToBoot
+        let mayBoot = !isUpInMap && !hasLeft && !isCatchingUp && !isDiskHanging && probeBeforeBoot() && isFitToBoot
         if mayBoot, lastBoot.map({ now - $0 >= OSDLimits.bootRetryMilliseconds }) ?? true {
             lastBoot = now
             reportPeers(silentFor: 2 * times.deadHost)

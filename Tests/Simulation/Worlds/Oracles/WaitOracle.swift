@@ -25,8 +25,9 @@ struct WaitOracle {
 
     /// True for a fault of links that the cluster need not overcome. It never gives up a pool's only copy for one.
     private func mayOutlast(_ fault: Fault) -> Bool {
-        [.firewallRejects, .firewallResets, .cut, .oneWayCut, .wrongMTU].contains(fault.kind)
-            && (!run.map.supports(.brokenLinks) || run.map.poolsInOrder.contains { $0.size == 1 })
+        let isolatesHost = [.firewallRejects, .firewallResets, .wrongMTU].contains(fault.kind)
+        guard run.map.supports(.brokenLinks) else { return isolatesHost || [.cut, .oneWayCut].contains(fault.kind) }
+        return isolatesHost && run.map.poolsInOrder.contains { $0.size == 1 }
     }
 
     /// The first pool survives the loss of any one host.
