@@ -137,6 +137,20 @@ def test_nvme_hosts_without_gateway(own_cluster, workspace):
     assert "NVME_NO_GATEWAY" not in cluster.health_checks()
 
 
+def test_nvme_host_without_the_key_that_all_gateways_require(own_cluster, workspace):
+    cluster, host = own_cluster(), "nqn.2020-01.org.example:a"
+    # The public address makes it require TLS. Nothing connects there.
+    cluster.start_gateway("nvme", "--nvme-listen", workspace.address(), "--nvme-public-addr", "192.0.2.1")
+    cluster.create_pool("rbd")
+    cluster.create_image("disk")
+    cluster.nacre("nvme", "key", "create", host)
+    cluster.rbd("attachment", "add", "--nvme", host, "disk")
+    cluster.nacre("nvme", "key", "rm", host, "--yes-i-really-mean-it")
+    wait_until("health warns", lambda: "no key, but all gateways require TLS" in cluster.nacre("health", "detail"))
+    cluster.nacre("nvme", "key", "create", host, "--yes-i-really-mean-it")
+    assert "NVME_NO_GATEWAY" not in cluster.health_checks()
+
+
 def test_two_machines_with_one_nqn(own_cluster, workspace):
     cluster, address, host = own_cluster(), workspace.address(), host_nqn(1)
     cluster.start_gateway("nvme", "--nvme-listen", address)

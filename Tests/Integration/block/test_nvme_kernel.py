@@ -7,6 +7,7 @@ import time
 
 import pytest
 from harness.disks import MIB
+from harness.faults import Firewalls
 from harness.hosts import Hosts
 from harness.nvme import connect_lines, host_nqn
 from harness.nvme_guest import FIO, HOST, NVMeGuest, download_guests
@@ -242,6 +243,20 @@ def test_silent_gateway(site, guest, check_times, fault):
         guest.wait_for_paths(3)
     guest.assert_clean_log(PATH_FAILURE)
     assert not check_times or load.pause < int(guest.sh("cat /sys/module/nvme_core/parameters/io_timeout"))
+
+
+def test_gateway_that_reaches_no_osd_is_left(site, guest):
+    firewalls = Firewalls()
+    with guest.load(connect(site, guest, site.create())):
+        address = writing_gateway(guest)
+        firewalls.reject(site.gateway_hosts[address], site.hosts[:1], "tcp reset")
+        try:
+            wait_until("another path is optimized", lambda: writing_gateway(guest) != address)
+            guest.wait_for_writes()
+        finally:
+            firewalls.heal()
+        guest.wait_for_paths(3)
+    guest.assert_clean_log(PATH_FAILURE)
 
 
 def test_round_robin_settles_on_one_path(site, guest):

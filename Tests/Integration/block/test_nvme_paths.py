@@ -8,7 +8,18 @@ import nbd
 import pytest
 from harness.connections import BLOCK, Connection, Link
 from harness.disks import wait_until_closed
-from harness.nvme import ANA_LOG, CHANGED_NAMESPACES_LOG, Controller, NVMeError, Status, host_nqn, retrying
+from harness.images import Images
+from harness.nvme import (
+    ANA_LOG,
+    CHANGED_NAMESPACES_LOG,
+    READ,
+    Controller,
+    NVMeError,
+    Status,
+    host_nqn,
+    range_command,
+    retrying,
+)
 from harness.processes import wait_until
 
 pytestmark = pytest.mark.soak("nvme")
@@ -272,3 +283,68 @@ def test_reports_show_the_host(site):
     with urllib.request.urlopen(f"http://{site.metrics['a']}/metrics") as page:
         lines = page.read().decode().splitlines()
     assert any("disk" in line and "write" in line and line.endswith(f" {2 * BLOCK}") for line in lines)
+
+
+def test_abandoned_reads_give_back_their_share_of_a_limit(site):
+    host = site.create()
+    site.rbd("config", "image", "set", "disk", "rbd_qos_read_iops_limit", 1)
+    live = host.connect("a")
+    # These would take a quarter of an hour.
+    for _ in range(8):
+        abandon_reads(host.connect("a"), 0)
+    assert live.read(0, BLOCK) == block(0)
+
+
+def abandon_reads(path, offset):
+    for _ in range(120):
+        path.queues[0].start(range_command(READ, offset, BLOCK), length=BLOCK)
+    path.ana_state()
+    path.lose()
+
+
+def test_reads_of_an_inactive_pg_stop_no_others(own_cluster, workspace):
+    site = Site(Images(own_cluster(osds=3), "rbd", workspace))
+    cluster = site.cluster
+    cluster.create_pool("single")
+    cluster.nacre("config", "set", "mon", "mon_allow_pool_size_one", "true")
+    cluster.nacre("osd", "pool", "set", "single", "size", 1, "--yes-i-really-mean-it")
+    site.rbd("create", "--size", "16M", "disk", "--data-pool", "single", "--object-size", "1M")
+    cluster.write_image("disk", block(1) * 4096)
+    host = Host(site, 1)
+    prefix = site.rbd.json("info", "disk")["block_name_prefix"]
+    primaries = [cluster.primary("single", f"{prefix}.{index:016x}") for index in range(16)]
+    served = next(index for index, osd in enumerate(primaries) if osd != primaries[0]) << 20
+    cluster.stop(f"osd.{primaries[0]}")
+
+    # A host resets its paths after each timeout. Together, these reads exceed a gateway's window.
+    for _ in range(20):
+        for name in "ab":
+            abandon_reads(host.connect(name), 0)
+    for name in "ab":
+        path = host.connect(name)
+        waiting = path.queues[0].start(range_command(READ, 0, BLOCK), length=BLOCK)
+        assert path.read(served, BLOCK) == block(1) and not path.is_answered(waiting)
+    cluster.start_again(f"osd.{primaries[0]}")
+    assert path.finish(waiting).data == block(1)
+
+
+def test_disks_spread_over_the_gateways_and_prefer_the_hosts_own(site):
+    own = site.addresses["c"] = site.workspace.address().replace("127.0.0.1", "127.0.0.9")
+    site.cluster.start_gateway("c", "--nvme-listen", own)
+    host = site.create()
+    wait_until(
+        "the monitors know all gateways", lambda: own.split(":")[1] in site.cluster.nacre("nvme", "setup", host.name)
+    )
+
+    def preferred(source):
+        (name,) = (name for name in "abc" if host.connect(name, source=source).ana_state() == OPTIMIZED)
+        return name
+
+    remote = set()
+    for index in range(12):
+        site.rbd("create", "--size", "1M", f"disk{index}")
+        disks = site.rbd.json("attachment", "add", "--nvme", host.name, f"disk{index}")["nvme"]["disks"]
+        host.subsystem = disks[0]["subsystem"]
+        assert preferred("127.0.0.9") == "c"
+        remote.add(preferred("127.0.0.5"))
+    assert len(remote) > 1

@@ -1,8 +1,10 @@
 """One cable, one firewall rule or one wrong address stops nobody else."""
 
+import re
 import socket
 import time
 
+import nbd
 import pytest
 from harness.faults import Firewalls, PacketLoss
 from harness.host_clusters import NacreHosts
@@ -61,6 +63,20 @@ def test_rejected_host_goes_down_alone(cluster, check_times, how):
     victim.wait_until_healthy()
 
 
+def test_rejected_host_stays_down_when_it_restarts(cluster):
+    *others, victim = cluster
+    firewalls = Firewalls()
+    firewalls.reject(victim, others, "tcp reset")
+    wait_until("the OSD is down", lambda: marked_down(others[0]))
+    victim.process.kill()
+    wait_until("its reports have expired", lambda: "are refused" not in others[0].nacre("health", "detail"))
+    victim.up(wait=False)
+    wait_for_health(others[0], "are refused")
+    firewalls.heal()
+    others[0].wait_until_healthy()
+    assert len(marked_down(others[0])) == 1
+
+
 @pytest.mark.timed
 @pytest.mark.parametrize("near", [0, 1], ids=["at the leader", "between followers"])
 def test_every_host_is_served_without_one_cable(cluster, hosts, workspace, check_times, near):
@@ -87,19 +103,40 @@ def test_wrong_mtu_stops_only_its_host(cluster, hosts, workspace, check_times, r
     assert len(marked_down(others[0])) == 1
 
 
-def test_duplicate_address_is_not_taken_for_an_exit(cluster, hosts):
+def test_duplicate_address_causes_no_old_read(cluster, hosts):
     client, _, victim = cluster
-    (writer,) = start_writers([client], False)
+    client.nacre("rbd", "create", "--size", "64M", "--image-shared", "shared")
+    writer, reader = nbd.NBD(), nbd.NBD()
+    for host, handle in (client, writer), (victim, reader):
+        with host.entered():
+            handle.connect_uri("nbd://127.0.0.1/rbd/shared")
+    offsets = range(0, 64 << 20, 4 << 20)
+    for offset in offsets:
+        writer.pwrite(b"old", offset)
+        assert reader.pread(3, offset) == b"old"
+
     twin = hosts.add()
     twin.remove_address()
     twin.add_address(victim.address)
     victim.disconnect()
     for host in cluster[:2]:
         host.ip("neigh", "flush", "all")
-    (line,) = wait_until("the OSD is down", lambda: marked_down(client))
-    writer.wait_for_progress()
-    writer.finish()
+    reads = []
+    for offset in offsets:
+        writer.pwrite(b"new", offset)
+        buffer = nbd.Buffer(3)
+        reads.append((buffer, reader.aio_pread(buffer, offset)))
+    (line,) = marked_down(client)
     assert "has ended" not in line and "it stopped" not in line
+
+    twin.remove_address()
+    victim.reconnect()
+    for host in cluster:
+        host.ip("neigh", "flush", "all")
+    for buffer, request in reads:
+        while not reader.aio_command_completed(request):
+            reader.poll(-1)
+        assert buffer.to_bytearray() == b"new"
 
 
 @pytest.mark.timed
@@ -131,6 +168,17 @@ def test_gateway_serves_again_after_its_address_was_blocked(cluster):
         lambda: victim.run.succeeds("qemu-io", "-fraw", "-cwrite 0 4k", f"nbd://127.0.0.1/rbd/{victim.name}"),
     )
     admin.wait_until_healthy()
+
+
+def test_health_names_a_client_whose_session_was_blocklisted(cluster):
+    admin, victim, _ = cluster
+    handle = nbd.NBD()
+    with victim.entered():
+        handle.connect_uri(f"nbd://127.0.0.1/rbd/{victim.name}")
+    handle.pwrite(b"x", 0)
+    owner = re.search(r"client\.[0-9a-f]+\b", admin.nacre("rbd", "lock", "ls", victim.name))[0]
+    admin.nacre("osd", "blocklist", "add", owner)
+    wait_for_health(admin, f"rbd/{victim.name}, whose session was blocklisted")
 
 
 def test_spare_monitor_takes_the_vote_of_a_host_that_is_out(cluster, hosts):

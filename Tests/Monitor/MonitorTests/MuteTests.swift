@@ -46,6 +46,30 @@ import Wire
         #expect(later.status == .warning && later.mutes == [])
     }
 
+    @Test func wrongClockOfTheOnlyMonitorExpiresNothing() throws {
+        let (world, osds, client) = try oneDown()
+        func run(seconds: Int) {
+            for _ in 0..<seconds {
+                for osd in osds.prefix(2) {
+                    var statistics = OSDStatistics(
+                        id: osd.id, incarnation: osd.incarnation, epoch: world.map.epoch, capacity: 1 << 30, used: 0,
+                        groups: [])
+                    statistics.wallSeconds = world.wallSeconds - world.clockError
+                    world.receive(.statistics(statistics), from: osd.session)
+                }
+                world.advance(1000)
+            }
+        }
+        try world.command(client, 1, "health mute", ["code": "OSD_DOWN", "ttl": "1m"])
+        try world.command(client, 2, "osd blocklist add", ["client": "ff", "expire": "60"])
+        run(seconds: 5)
+        world.clockError = 7200
+        run(seconds: 40)
+        #expect(try world.map.blocklist.count == 1 && health(world).checks["OSD_DOWN"]?.muted == true)
+        run(seconds: 30)
+        #expect(try world.map.blocklist.isEmpty && health(world).mutes == [])
+    }
+
     @Test func worseningCheckIsUnmuted() throws {
         let (world, osds, client) = try oneDown()
         try world.command(client, 1, "health mute", ["code": "OSD_DOWN"])

@@ -88,6 +88,30 @@ import Wire
         #expect(isServed && osd.nowMilliseconds - granted >= 5000)
     }
 
+    /// The end of a process says nothing about its predecessor on a cloned host.
+    @Test(arguments: [false, true]) func leaseOfAReplacedProcessIsWaitedOut(hasEnded: Bool) throws {
+        var history = try History(osds: 2, pools: [pool])
+        history.next { $0.flags.level = .newest }
+        history.start()
+        history.start(former)
+        let osd = try LoneOSD(Disk())
+        osd.apply(history)
+        for _ in 0..<50 { osd.tick() }
+        osd.open(SessionID(77), from: former)
+        osd.receive(Heartbeat(isReply: false, stamp: 1, epoch: history.newest, lease: 5000), on: SessionID(77))
+        let granted = osd.nowMilliseconds
+        history.next { map in
+            let epoch = map.epoch
+            map.osds[former]?.markDown(in: epoch, isDead: hasEnded)
+        }
+        history.start(former, incarnation: 2)
+        history.end(former)
+        osd.apply(history)
+        osd.send(0, to: pool, under: history.newest, from: LoneOSD.clients[0])
+        let isServed = osd.passes { osd.acknowledged == 1 }
+        #expect(isServed && (osd.nowMilliseconds - granted >= 5000) == !hasEnded)
+    }
+
     @Test func peerOnAFullLinkGetsALongerLease() throws {
         var history = try History(osds: 2, pools: [pool])
         history.next { $0.flags.level = .newest }

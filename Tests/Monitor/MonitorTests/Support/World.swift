@@ -14,7 +14,9 @@ final class World: MonitorEnvironment {
     private let identity: MonitorIdentity
     let store = MemoryStore()
     var nowMilliseconds: UInt64 = 1_000_000
-    var wallSeconds: UInt64 { 1_700_000_000 + nowMilliseconds / 1000 }
+    /// The seconds by which the monitor's clock is ahead.
+    var clockError: UInt64 = 0
+    var wallSeconds: UInt64 { 1_700_000_000 + nowMilliseconds / 1000 + clockError }
     private(set) var log: MapLog
     /// A counter that replaces random bytes, so that they are distinct and reproducible.
     private var drawn: UInt8 = 0
