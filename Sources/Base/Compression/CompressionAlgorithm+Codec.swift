@@ -4,7 +4,7 @@ import Wire
 /// The codecs, for any thread. A frame is a raw block of LZ4, or a frame of zstd without a checksum. So the caller must
 /// detect damage.
 extension CompressionAlgorithm {
-    /// What to install if the algorithm's library is missing. The other members then end the process.
+    /// What to install if the algorithm's library is missing. Using the codec without it ends the process.
     public var missingLibrary: String? {
         switch self {
         case .lz4: nacre_lz4_load() ? nil : "liblz4 is not installed: install the package liblz4-1"

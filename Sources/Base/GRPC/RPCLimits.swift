@@ -16,6 +16,6 @@ package enum RPCLimits {
     package static let fields = 1024
     /// The levels of nested messages.
     package static let nesting = 8
-    /// Longer messages of errors are cut, because clients also limit headers.
+    /// Longer error messages are truncated, because clients also limit headers.
     package static let errorBytes = 2048
 }

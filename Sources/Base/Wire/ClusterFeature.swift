@@ -72,7 +72,7 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     /// The index of S3 records its data pool, the check values of master keys, and the names of removed users.
     case s3Registry = "the registry of S3"
     case morePolicyConditions = "this condition of a policy"
-    /// The record of a file system's session says that the client has lost rights without confirming that.
+    /// A file system's session records that its client has not confirmed a revocation.
     case staleSessions = "a stale session"
     /// A subvolume may have the name of a removed one that is kept for its snapshots.
     case restoredSubvolumes = "restoring a subvolume in place"

@@ -13,7 +13,7 @@ extension CRUSHMap {
         return found
     }
 
-    /// The buckets above an item, from the bottom up. Of several parents, the first counts.
+    /// The buckets above an item, from the bottom up. If an item has several parents, the first is used.
     package func ancestors(of item: ItemID) -> [Bucket] {
         parents(of: item).first.map { [$0] + ancestors(of: $0.id) } ?? []
     }

@@ -1,4 +1,4 @@
-/// What the monitors have done about an OSD whose disk or link is much slower than those of its peers.
+/// The monitors' measure against an OSD whose disk or link is much slower than those of its peers.
 package enum SlowStage: UInt8, Comparable, CaseIterable, Sendable {
     /// The OSD still gets all writes, but clients read from other copies, and other OSDs are primary.
     case demoted = 1

@@ -24,7 +24,7 @@ public enum MessengerLimits {
     /// message can carry it.
     public static let acknowledgeMessages = 64
     public static let acknowledgeBytes = 4 << 20
-    /// An acknowledgement of fewer messages waits once or twice this long for a message to carry it. Idle daemons send
+    /// A partial acknowledgement waits up to twice this long for an outgoing message to carry it. Idle daemons send
     /// their next heartbeat or report before that.
     public static let acknowledgeMilliseconds = 1_200
 
@@ -37,15 +37,15 @@ public enum MessengerLimits {
 
     /// How often the hosts of the sessions that this side opened are checked.
     static let hostCheckMilliseconds: UInt64 = 200
-    /// After so many checks without a message, a frame is sent, so that TCP has something to wait for.
+    /// After this many checks without a message, a frame is sent, so that TCP has something to wait for.
     static let checksPerHostProbe = 3
-    /// After so many checks without a message, only the hosts of monitors are still checked.
+    /// After this many checks without a message, only the hosts of monitors are still checked.
     static let hostChecksAfterUse = 10
     /// A host is not silent before this many round trips have passed, whatever the setting.
     static let silentRoundTrips: UInt64 = 4
     /// How often the timeout of a session may double.
     static let timeoutDoublings: UInt64 = 4
-    /// For so long, a silent host gets a connection request with each check. Then the usual backoff applies.
+    /// For this long, each check sends a silent host a connection request. Then the usual backoff applies.
     static let redialMilliseconds: UInt64 = 8000
 
     /// How long, and how many, accepted sessions without a connection are kept for their initiators to reconnect.

@@ -15,7 +15,7 @@ package struct AccessQuery: Report, Sendable {
     }
 
     package struct Client: Report, Hashable, Sendable {
-        /// As in its watch.
+        /// The client's name, as its watch shows it.
         package var name: String
         /// The entity of its key.
         package var entity: String

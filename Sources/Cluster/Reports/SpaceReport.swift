@@ -52,7 +52,7 @@ package struct SpaceReport: Report {
             package var rdBytes: UInt64?
             package var wr: UInt64?
             package var wrBytes: UInt64?
-            /// For all copies: the plain size of the compressed data, its space, and the data that is still to do.
+            /// Summed over all copies: the plain and the stored size of compressed data, and the data not examined yet.
             package var compressUnderBytes: UInt64?
             package var compressBytesUsed: UInt64?
             package var compressPendingBytes: UInt64?

@@ -1,6 +1,6 @@
 import Wire
 
-/// What compression has saved in one pool of one store, and what it still has to do. Shards count for their pool.
+/// The savings and the backlog of compression in one pool of one store. Shards count for their pool.
 public struct CompressionUsage: Hashable, Sendable {
     /// The plain size of the compressed data. What snapshots share is counted once.
     public var plainBytes: UInt64

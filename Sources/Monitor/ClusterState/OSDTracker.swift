@@ -33,7 +33,7 @@ package struct OSDTracker {
     /// OSDs that were up when this monitor began to lead, and have not reported all their PGs since. They continue
     /// to serve these PGs.
     package private(set) var awaited: Set<OSDID>
-    /// True if the monitors have not watched the OSDs lately. Then nothing suggests that the `awaited` ones still run.
+    /// True if the monitors have not watched the OSDs lately. The `awaited` OSDs may then have stopped.
     package var followsOutage = false
     /// The deadline for the reports of the `awaited` OSDs.
     private let awaitedUntil: UInt64

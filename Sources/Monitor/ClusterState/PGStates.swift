@@ -54,8 +54,8 @@ package struct PGStates {
         zip(pool.groups, pgs.pgs[pool.id] ?? []).compactMap(report)
     }
 
-    /// How many PGs need each set of OSDs: those that its OSDs serve or should hold. While one of its OSDs is down, also
-    /// those that may lack data of this OSD.
+    /// For each set of OSDs, the number of PGs that it serves or should hold. While one of these OSDs is down, PGs that
+    /// may lack its data count too.
     package func counts(needing sets: [[OSDID]]) -> [Int] {
         var locations: [OSDID: Int] = [:]
         for (index, osds) in sets.enumerated() { for osd in osds { locations[osd] = index } }

@@ -13,8 +13,8 @@ package struct ConsensusCore: Sendable {
     package internal(set) var state: ConsensusState
     /// False while this member's disk makes no progress. The member then stops leading, and no member chooses it.
     package var isFit = true
-    /// For slow networks: so many milliseconds longer, a follower waits for its leader, and a leader for its followers.
-    /// No leader relies on this for reads, so members may have different values.
+    /// For slow networks: the extra milliseconds that leader and followers wait for each other. No leader relies on
+    /// this for reads, so members may have different values.
     package var electionDelay: UInt64 = 0
     let incarnation: UInt64
     let times: ConsensusTimes

@@ -34,7 +34,7 @@ enum CrashReporter {
         Task { await PeriodicJobs().run("crash reports", every: period) { try await upload(directory) } }
     }
 
-    /// The process ends or restarts by its own decision.
+    /// The process exits or restarts on purpose.
     static func willExit() { state.withLock { $0.marker.take() }?.remove() }
 
     /// Sets the daemon name for crash reports once the OSD's id is known. Applies only to an OSD that has its own
@@ -56,7 +56,7 @@ enum CrashReporter {
                 ] + state.monitors.prefix(9).map { "monitor \($0)" }
             let header = lines.map { $0 + "\n" }.joined()
             nacre_crash_describe(header)
-            // Without monitors, no cluster could be told.
+            // Without monitors, there is nobody to report to.
             if !state.monitors.isEmpty { state.marker?.describe(header: header) }
         }
     }

@@ -17,7 +17,7 @@ package struct NVMeListener: Sendable {
     var requiresTLS: Bool { isRemote && !allowsRemote }
 
     package static let defaultPort: UInt16 = 4420
-    /// The report of a gateway has room for these beside its other addresses.
+    /// This many fit into a gateway's report, beside its other addresses.
     private static let limit = 8
 
     var listenAddress: ListenAddress { .tcp(host: address.host, port: address.port) }
@@ -56,8 +56,8 @@ package struct NVMeListener: Sendable {
         return endpoint
     }
 
-    /// The address that hosts are told. For a wildcard, this is one of `own`, the host's addresses with the best first.
-    /// The others may belong to private bridges.
+    /// The address announced to hosts. For a wildcard, it is one of `own`, which lists this host's addresses, best
+    /// first. The others may belong to private bridges.
     package func announced(among own: [String]) -> NVMeGateway {
         var endpoint = publicAddress ?? address
         if endpoint.port == 0 { endpoint.port = address.port }
@@ -75,7 +75,7 @@ package struct NVMeListener: Sendable {
 
 /// The running NVMe server of a gateway. The default stands for a gateway without one.
 struct NVMeService: Sendable {
-    /// Where it listens, and what hosts are told, as URIs.
+    /// The listening and the announced addresses, as URIs.
     var bound: [String] = []
     var announced: [String] = []
     /// Closes all connections. Hosts then use other gateways, or reconnect. It may be called twice.

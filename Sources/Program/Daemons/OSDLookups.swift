@@ -72,7 +72,7 @@ actor OSDLookups: CephLookups {
                     parentPool: parent.pool, header: parent.name, snap: snap)
                 // librbd treats ENOENT as success. The clone then stays registered, so librbd keeps its parent.
                 if try await entry.isNeededByClones() { return .failed(Errno.noEntry) }
-                // A failure leaves a hidden snapshot, which goes when the parent is removed.
+                // A failure leaves a hidden snapshot, which is removed with the parent.
                 if mayChangeParent { try? await entry.removeIfParentIsByBlocks() }
                 return .proceed
             case .parentRelease(let header, let snap):

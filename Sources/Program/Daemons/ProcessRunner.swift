@@ -117,7 +117,7 @@ package enum ProcessRunner {
                 for daemon in running { await daemon.reload() }
             }
         }
-        // The service manager would kill a process that has announced its end and then continues.
+        // The service manager would kill a process that keeps running after it has announced its shutdown.
         if !isRenewed { ServiceManager.notify(.stopping) }
         scheduleForcedExit(after: endingSeconds, status: failure?.errno ?? ETIMEDOUT)
         if failure == nil, !endsWhenReady, isRenewed || ServiceManager.isListening,
@@ -128,7 +128,7 @@ package enum ProcessRunner {
         for daemon in running.reversed() { await daemon.stop() }
         if let failure { throw failure }
         guard isRenewed else { return }
-        // A signal to end may have arrived meanwhile.
+        // A termination signal may have arrived meanwhile.
         sink.finish()
         for await case .signal in events { return }
         CrashReporter.willExit()

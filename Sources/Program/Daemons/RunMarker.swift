@@ -8,7 +8,7 @@ import Wire
 /// has locked shows that its daemon was killed.
 struct RunMarker: Sendable {
     private static let ending = ".running"
-    /// Those of a cluster that no longer exists stay, until there are this many.
+    /// The markers of a cluster that no longer exists are kept, up to this number.
     private static let fileLimit = 100
 
     private let path: String

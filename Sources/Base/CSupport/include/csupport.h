@@ -30,10 +30,10 @@ int nacre_memory_lock_code(void);
 /// Sets PR_SET_IO_FLUSHER for this thread, and for the threads and programs that it starts.
 void nacre_memory_become_io_flusher(void);
 
-/// Gives up CAP_SYS_RESOURCE, for this thread and for what it starts.
+/// Drops CAP_SYS_RESOURCE for this thread, and for the threads and programs that it starts.
 void nacre_memory_drop_capability(void);
 
-/// Returns about so many bytes of free heap to the system, if the program uses tcmalloc.
+/// Returns roughly this many bytes of free heap to the system, if the program uses tcmalloc.
 void nacre_memory_trim(size_t bytes);
 
 /// Switches off Swift's exclusivity checks for the whole process, in code that was compiled with them, such as

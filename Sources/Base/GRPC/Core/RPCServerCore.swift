@@ -22,7 +22,7 @@ package final class RPCServerCore {
     }
 
     private var connections: Set<ConnectionID> = []
-    /// Of the connections that are not closing.
+    /// The sessions of the connections that are not closing.
     private var sessions: [ConnectionID: RPCSession] = [:]
     private var running: Set<CallID> = []
     /// The running calls whose clients still wait.

@@ -7,7 +7,7 @@ package struct ProtobufReader: Sendable {
     private enum Value {
         case varint(UInt64)
         case bytes(ArraySlice<UInt8>)
-        /// Of 32 or 64 bits. Such fields can only be skipped.
+        /// A fixed-width field of 32 or 64 bits. Such fields can only be skipped.
         case fixed
     }
 

@@ -33,7 +33,7 @@ package struct CephMetadataMap {
     /// The map for a file system that does not exist.
     package init(epoch: UInt32) { self.epoch = epoch }
 
-    /// The epoch that clients see. It advances by two for each of our epochs.
+    /// The epoch that clients see. It advances by two for each epoch of the monitors.
     package var version: UInt64 { 2 * UInt64(epoch) + 1 }
 
     /// The map messages for a client that has at least the version `known`. `known` is nil if the client has no map

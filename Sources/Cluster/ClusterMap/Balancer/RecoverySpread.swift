@@ -46,7 +46,8 @@ package struct RecoverySpread {
                 $0.key < $1.key
             }
             let affected = Set(gone.map(\.domain)), oneCopy = sum(all) / Double(copies)
-            // The share of the PGs for which another domain has a free place. Their own domain always has one.
+            // The share of the PGs that could move a copy to another domain. A move within the domain is always
+            // possible.
             let slots = domains.count { !affected.contains($0.key) } * capacity
             let elsewhere = Double(max(0, slots - (copies - capacity))) / Double(max(1, slots))
             let weights = domains.map { $0.value.reduce(0) { $0 + $1.weight } }

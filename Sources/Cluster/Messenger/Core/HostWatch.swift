@@ -24,8 +24,9 @@ struct HostWatch {
     /// True from the closing of a silent connection until the next one is open. A refusal then proves nothing: it may
     /// come from a firewall, whose errors the old connection ignored.
     private(set) var distrustsRefusals = false
-    /// How many connections were closed since the session made progress, and the last message that waited then. Each
-    /// doubles the timeout, so that long messages pass a bad link, and TCP has time to find a smaller MTU.
+    /// The number of connections closed since the session last made progress, and the last message that waited then.
+    /// Each closed connection doubles the timeout, so that long messages pass a bad link, and TCP has time to find a
+    /// smaller MTU.
     private var closings: (count: UInt64, waiting: UInt64) = (0, 0)
 
     /// True from a connection request until the host answers. The request may fail at once, as without a route.

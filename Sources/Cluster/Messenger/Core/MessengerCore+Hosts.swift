@@ -21,7 +21,7 @@ extension MessengerCore {
         isHostSilent(session) || sessions[session.key]?.host.isStuck == true
     }
 
-    /// The time that was passed to the shell's `scheduleHostCheck` is over.
+    /// The timer of `scheduleHostCheck` has fired.
     public func checkHosts() {
         isHostCheckScheduled = false
         // The owner may close any session in its callback.

@@ -7,8 +7,8 @@ import Wire
 public protocol MessengerEnvironment: AnyObject {
     /// Opens a byte stream, and later calls the core's `handleDialed` or `disconnected`.
     func dial(_ connection: ConnectionID, to endpoint: Endpoint)
-    /// Sends one more connection request for a stream that is being opened, and waits so long for its answer. The
-    /// first request that succeeds opens the stream. If this one fails, nothing is reported.
+    /// Sends one more connection request for a stream that is being opened, and waits the given time for its answer.
+    /// The first request that succeeds opens the stream. If this one fails, nothing is reported.
     func redial(_ connection: ConnectionID, to endpoint: Endpoint, milliseconds: Int)
     /// What TCP knows about a stream; nil if it does not use TCP.
     func transportState(ofConnection connection: ConnectionID) -> TransportState?

@@ -87,7 +87,7 @@ public final class Messenger<Handler: MessengerHandler> {
         if !isShutDown { core.checkHosts() }
     }
 
-    /// True from such an interruption until the host answers again; also if it has never answered for that long.
+    /// True while the host has been silent for `deadHostSeconds`, even if it has never answered.
     public func isHostSilent(_ session: SessionID) -> Bool { core.isHostSilent(session) }
 
     /// Unless this is set, a refusal that follows silence counts as `Interruption.unreachable`. Monitors before

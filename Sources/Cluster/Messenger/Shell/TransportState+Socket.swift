@@ -12,7 +12,7 @@ extension TransportState {
         case retransmittedSegments = 100
         case unsentBytes = 144
         case sentSegments = 156
-        /// What the peer has reported as received twice.
+        /// The segments that the peer has received twice.
         case duplicateSegments = 216
         /// Missing before Linux 5.4.
         case peerWindow = 228
@@ -33,7 +33,7 @@ extension TransportState {
         let notLost = value(.duplicateSegments) &+ value(.unacknowledgedRetransmissions)
         segmentsRetransmitted = value(.retransmittedSegments) - min(notLost, value(.retransmittedSegments))
         roundTripMicroseconds = value(.roundTrip)
-        // Data stays unsent if the own interface drops it.
+        // Data stays unsent if the local interface drops it.
         let hasData = value(.unacknowledgedSegments) > 0 || value(.unsentBytes) > 0
         // A process that does not read closes its window. Its kernel answers window probes, but may skip one.
         let probes = info.withUnsafeBytes { $0[Self.probesOffset] }

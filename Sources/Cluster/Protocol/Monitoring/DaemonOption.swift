@@ -217,7 +217,7 @@ extension DaemonOption {
         .monitors, "dead_host_timeout", .seconds(1...10), standard: "1",
         "After how long without any packet a host counts as dead. Leases and elections grow with it. Set it for global."
     ).requiring(.deadHostDetection)
-    /// How far the monitors go with a slow OSD.
+    /// The strongest measure that the monitors take against a slow OSD.
     package static let slowAction = DaemonOption(
         .monitors, "mon_osd_slow_action", .word(["warn", "demote", "set-aside"]), standard: "set-aside",
         "The most that happens to a slow OSD: a warning, the loss of its reads and primary roles, or being marked down."

@@ -21,7 +21,7 @@ public struct FailureTimeouts: Hashable, Sendable {
     public var deadHostReportLifetime: UInt64 = 1000
     /// Like `reportLifetime`, for a refused connection. Sessions try again within 2 s.
     package var refusalLifetime: UInt64 = 3000
-    /// An OSD that runs sends the monitor a message in this time.
+    /// The longest time between two messages from a running OSD to the monitor.
     package var longestReportInterval: UInt64 = 1300
     /// An OSD that sends nothing to the monitor for this long is marked down.
     public var grace: UInt64 = 20_000

@@ -39,7 +39,7 @@ package struct LatencyReport: Hashable, Sendable {
         package var retransmitted: UInt32 = 0
         /// The longest round trip of a heartbeat, in milliseconds.
         package var slowestHeartbeat: UInt32 = 0
-        /// The milliseconds by which even the fastest round trip exceeded the best one ever.
+        /// The shortest round trip of this second minus the shortest ever, in milliseconds.
         package var addedDelay: UInt32 = 0
 
         package init(to peer: OSDID) { self.peer = peer }

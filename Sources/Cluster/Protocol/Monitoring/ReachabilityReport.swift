@@ -2,7 +2,7 @@ import Wire
 
 /// The OSDs that a client cannot reach, as the input of a command. Needs `ClusterFeature.brokenLinks`.
 ///
-/// The reply has the same form. It has those of the OSDs that another NVMe gateway may reach.
+/// The reply has the same form, and lists the reported OSDs that another NVMe gateway may reach.
 package struct ReachabilityReport: Hashable, Sendable {
     package static let words = ["client", "unreachable"]
     /// A report is repeated after this many milliseconds, unless it is empty.

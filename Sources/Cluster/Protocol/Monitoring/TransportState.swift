@@ -2,7 +2,7 @@
 public struct TransportState: Hashable, Sendable {
     /// The segments with data that were sent, including retransmissions.
     public var segmentsSent: UInt32 = 0
-    /// Only those that were really lost.
+    /// The retransmissions of segments that were really lost.
     public var segmentsRetransmitted: UInt32 = 0
     /// The smoothed round-trip time.
     public var roundTripMicroseconds: UInt32 = 0

@@ -5,8 +5,8 @@ import Wire
 
 /// Limits the requests in flight, and queues the others with their PG.
 ///
-/// All PGs share a budget of twice the limits. The mean of a PG's usage and its pool's must not exceed the part of the
-/// budget that remains free. So a single PG gets the full limits, and other PGs and pools always find room. A PG with a
+/// All PGs share a budget of twice the limits. A PG may send while the mean of its own usage and its pool's usage is
+/// within the free budget. So a single PG gets the full limits, and other PGs and pools always find room. A PG with a
 /// queue has a request in flight, whose reply starts the next ones.
 extension Objecter {
     func startOrQueue(_ submission: Submission, isUrgent: Bool = false) {

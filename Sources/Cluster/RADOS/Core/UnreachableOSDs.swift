@@ -3,16 +3,16 @@ import Wire
 
 /// The OSDs that a client cannot reach, and when it tells the monitors. Times are milliseconds of a monotonic clock.
 package struct UnreachableOSDs {
-    /// The time between checks while a session has trouble.
+    /// The time between checks while a session has no connection.
     package static let checkMilliseconds: Int64 = 250
-    /// By this time, the monitors have moved the primaries if they can.
+    /// Long enough for the monitors to move the primaries.
     private static let failoverMilliseconds: UInt64 = 6000
 
     private var since: [OSDID: UInt64] = [:]
     private var lastReport: UInt64 = 0
     /// According to the monitors, another NVMe gateway may reach these.
     private var reachableElsewhere: Set<OSDID> = []
-    /// The pools whose requests have waited too long for each of them.
+    /// For each of these OSDs, the pools whose requests have waited too long.
     private var pools: [OSDID: Set<PoolSlot>] = [:]
 
     package init() {}

@@ -67,7 +67,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     /// True once a connection has timed out. From then on, even a client without subscribers needs its settings.
     private var hasTimedOut = false
     private var isRetryScheduled = false
-    /// The pending timers of the monitor client. Each keeps this object alive, and that of the tickets runs for long.
+    /// The pending timers of the monitor client. Each keeps this object alive, and the timer for tickets is long.
     private var timers: [UInt64: Scheduled<Void>] = [:]
     private var nextTimerID: UInt64 = 0
     private var ages = RequestAges()

@@ -14,12 +14,12 @@ struct AvoidedPrimaries {
         case formerLeader
     }
 
-    /// The domains that each could not reach lately, and until when that counts.
+    /// For each observer, the domains that it could not reach lately, each with an expiry time.
     private var needs: [Observer: [ItemID: UInt64]] = [:]
 
     /// A link that comes and goes must not move the primaries each time.
     private static let holdMilliseconds: UInt64 = 15_000
-    /// A report counts when its OSDs have outlived it by this time.
+    /// A report counts once the reported OSDs are heard this long after it.
     private static let confirmationMilliseconds: UInt64 = 300
 
     init(_ map: OSDMap, now: UInt64) {

@@ -76,10 +76,10 @@ package struct FailureDetector {
     private var entries: [OSDIncarnation: LivenessRecord] = [:]
     /// The failure domains of the current map, computed at the first failure report.
     private var cachedDomains: FailureDomains?
-    /// The two sides of a cut report each other's hosts, and only one side must go down. These domains have lost, each with
-    /// the time until which that counts.
+    /// The two sides of a cut report each other's hosts, and only one side must go down. These domains were marked down
+    /// for a cut; each has an expiry time.
     private var losers: [ItemID: UInt64] = [:]
-    /// When the links are judged again, after no choice was better than none.
+    /// When to judge the links again, if marking OSDs down would not have helped.
     private var nextChoice: UInt64 = 0
     private var primaries: AvoidedPrimaries
 
@@ -210,8 +210,8 @@ package struct FailureDetector {
         return faults.description(for: osd)
     }
 
-    /// True for an OSD that answers no heartbeats, although its links work. If it has a last copy, it gets time to report
-    /// that they do not.
+    /// True for an OSD that answers no heartbeats, although its links work. If it has a PG's last copy, it first gets
+    /// time to report broken links.
     private func isHung(_ osd: OSDID, _ faults: [LinkTable.Fault], _ context: Context) -> Bool {
         guard faults.allSatisfy({ $0.link.symptom == .noHeartbeats }),
             !context.faults().contains(where: { $0.link.from == osd }),
@@ -244,7 +244,7 @@ package struct FailureDetector {
         }
         let due = Set(faultsOfOSDs.filter { isDue($0, $1, domains, context) }.keys)
         guard !due.isEmpty else { return [] }
-        // A cut between many hosts on both sides may be that between two rooms.
+        // A cut with several hosts on each side may separate two rooms.
         let kept = cover.peers.sorted { $0.key < $1.key }.filter { osd, peers in
             peers.union([osd]).allSatisfy { cover.degree(of: $0) > 1 } && !admits(osd, peers.sorted())
         }
@@ -287,7 +287,7 @@ package struct FailureDetector {
             faults, context.map, domains, silent: silent, losers: Set(losers.filter { now < $1 }.keys).union(excluded))
     }
 
-    /// True if the confirmed faults of an OSD are many enough, or old enough, to mark it down.
+    /// True if the confirmed faults of an OSD are numerous enough, or old enough, to mark it down.
     private func isDue(_ osd: OSDID, _ faults: [LinkTable.Fault], _ domains: FailureDomains, _ context: Context) -> Bool
     {
         let links = context.watch.links

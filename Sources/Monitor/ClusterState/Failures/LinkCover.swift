@@ -10,9 +10,9 @@ struct LinkCover {
     private var blame: [OSDID: Int] = [:]
     private let map: OSDMap
     private let domains: FailureDomains
-    /// The OSDs that the leader does not hear. They go first, and their reporters do not go for them.
+    /// The OSDs that the leader does not hear. They are marked down first, and never their reporters in their place.
     private let silent: Set<OSDID>
-    /// The domains that have lost an OSD to a fault. The rest of a host should follow.
+    /// The domains that have lost an OSD to a fault. Their other OSDs are preferred, so that a cut costs only one side.
     private let losers: Set<ItemID>
 
     init(_ faults: [LinkTable.Fault], _ map: OSDMap, _ domains: FailureDomains, silent: Set<OSDID>, losers: Set<ItemID>)

@@ -81,7 +81,7 @@ package struct LinkTable {
         clients[session] = ClientFaults(session: session, name: name, osds: osds, lastReport: now)
     }
 
-    /// Call this with every tick. After a pause of the leader, the reports that have waited for it prove nothing.
+    /// Call this with every tick. Reports that queued up while the leader was stalled are outdated.
     package mutating func expire(now: UInt64, wasHeldUp: Bool) {
         if wasHeldUp { (reports, clients) = ([:], [:]) }
         reports = reports.compactMapValues { links in
@@ -129,7 +129,7 @@ package struct LinkTable {
 
     package var clientFaults: [ClientFaults] { clients.sorted { $0.key < $1.key }.map(\.value) }
 
-    /// True if the OSD runs, and fewer than so many gateways have reported it.
+    /// True if the OSD runs, and not all `gateways` have reported it.
     package func mayBeReached(_ osd: OSDID, byOneOf gateways: Int, now: UInt64) -> Bool {
         let reporters = Set(clients.values.filter { $0.osds[osd] != nil && $0.name.contains("nbd@") }.map(\.name))
         return max(1, reporters.count) < gateways && isAlive(osd, since: 0, now: now)

@@ -9,7 +9,7 @@ struct PGService {
     private struct PG {
         var members: [OSDID]
         var minMembers: Int
-        /// The OSDs that have the newest writes, or know where they are, and how many of them it needs.
+        /// The OSDs that have the newest writes, or know where they are. The PG needs `minSources` of them.
         var sources: [OSDID]
         var minSources: Int
 

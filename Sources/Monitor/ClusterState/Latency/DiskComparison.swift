@@ -5,8 +5,8 @@ import Wire
 
 /// Compares the disk of each OSD with those of the same class and hardware.
 ///
-/// A disk is slow only if its latency and its service time are both far above the median. A disk with a long queue has
-/// only the first, and an idle disk among busy ones has only the second. If most disks are slow, so is the median.
+/// A disk is slow only if its latency and its service time are both far above the median. A long queue raises only the
+/// latency. An idle disk among busy ones has only a longer service time. If most disks are slow, so is the median.
 struct DiskComparison {
     private struct Group: Hashable {
         var deviceClass: String?
@@ -103,7 +103,7 @@ struct DiskComparison {
             latency >= loaded.latency && usual >= max(loaded.usualLatency, factor * Double(median.latency))
             && service > loaded.serviceFactor * Double(median.service)
             && workOfDrive ?? Double(entry.report.work) <= loaded.workFactor * Double(usualWork)
-        // The peers' times may be those of their journals.
+        // The peers may have reported the times of their journal devices.
         let isComparable = !(hardware.isRotational && hardware.hasSeparateJournal)
         guard isSlow || isComparable && (isSlowInParallel || isSlowUnderLoad) else { return .fast }
         return .slow(.disk(latency: times.latency, peers: median.latency))

@@ -17,7 +17,7 @@ package struct LinkComparison {
     private struct Sums {
         var window = LinkTraffic()
         var newest = LinkTraffic()
-        /// The window of the path with the most retransmissions, or else with the most delay.
+        /// The traffic of the worst path, by retransmissions and then by delay.
         var worst = LinkTraffic()
 
         mutating func add(_ path: LinkTraffic, newest: LinkTraffic?) {
@@ -46,7 +46,7 @@ package struct LinkComparison {
     private static let windowSeconds = 6
     /// The share of retransmissions at which a link becomes slow, and stays slow. Congestion alone causes some.
     private static let minLoss = (onset: 0.015, saturated: 0.04, lasting: 0.005)
-    /// The segments per second from which a machine's own traffic may explain loss, and delay.
+    /// Above these rates in segments per second, a machine's own traffic may explain loss and delay.
     private static let saturation = (loss: 30_000.0, delay: 2000.0)
     private static let factor = 5.0
 

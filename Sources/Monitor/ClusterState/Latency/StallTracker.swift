@@ -1,15 +1,15 @@
 import Protocol
 import Wire
 
-/// Finds the OSDs that keep standing still for seconds, as on a host that swaps. Their clients wait each time, although
-/// no stall is long enough to mark them down.
+/// Finds the OSDs that stall repeatedly for seconds, as on a host that swaps. Their clients wait each time, although no
+/// stall is long enough to mark them down.
 struct StallTracker {
     private var entries: [OSDID: (lastReport: UInt64, suspicion: Suspicion)] = [:]
 
     /// A longer gap between two reports is a stall, if the OSD's own measurement agrees.
     private static let minGapMilliseconds: UInt64 = 1800
     private static let minPercent: UInt8 = 30
-    /// One stall counts for no more than this, so it makes no OSD slow.
+    /// The weight of one stall is capped, so a single stall never marks an OSD as slow.
     private static let maxSeconds: UInt64 = 6
 
     subscript(osd: OSDID) -> Suspicion? { entries[osd]?.suspicion }

@@ -1,5 +1,5 @@
 /// How long a disk or a link has been slow: its slow seconds minus half of its fast ones. So a short stall has no
-/// effect, but a fault that comes and goes has.
+/// effect, but an intermittent fault adds up.
 package struct Suspicion: Hashable {
     /// What one second has shown.
     enum Observation {
@@ -18,7 +18,7 @@ package struct Suspicion: Hashable {
     private var seconds = 0.0
 
     private static let slowSeconds = 8.0
-    /// The count stops here, so a repaired disk or link counts as fast after twice this time.
+    /// The count is capped at this value, so a repaired disk or link counts as fast after twice this time.
     private static let persistentSeconds = 12.0
 
     /// A new leader begins with `wasSlow` for the OSDs that the map shows as slow.

@@ -10,7 +10,7 @@ import Wire
 package struct FormatConversion {
     private static let complete = UInt32.max
 
-    /// The version that both superblocks have reached.
+    /// The format version that both superblocks have reached.
     private(set) var version = Superblock.previousVersion
     var wantsFormat7 = false
     private(set) var storedPages: UInt32 = 0

@@ -36,7 +36,7 @@ package struct CompressedTotals {
         if !changed.contains(pool) { changed.append(pool) }
     }
 
-    /// The totals, with so many bytes of gaps for each stored byte.
+    /// The totals, including the given share of gaps for each stored byte.
     func usage(gapRatio: Double) -> [PoolID: CompressionUsage] {
         byPool.filter { $0.value.storedBytes > 0 }.mapValues { sizes in
             let stored = UInt64(sizes.storedBytes), gaps = min(Double(stored) * gapRatio, 0x1p62)
@@ -78,11 +78,11 @@ extension Piece {
 }
 
 extension UnitRecord {
-    /// The blocks that the record's compressed pieces and loose blocks would take plain, minus those that they hold.
-    /// Holes raise this number, and overwritten blocks lower it.
+    /// The blocks that the record's compressed pieces and loose blocks would need without compression, minus the blocks
+    /// that they hold. Holes raise this number, and overwritten blocks lower it.
     ///
-    /// Plain, each compressed piece would be a unit, and loose blocks would be inside it. An object's first unit counts
-    /// only up to its last block, because the object may be small.
+    /// Without compression, each compressed piece would be a unit, and loose blocks would be inside it. An object's
+    /// first unit counts only up to its last block, because the object may be small.
     package func plainCorrection(at index: Int) -> Int {
         let held = layers.reduce(0) { $0 + $1.piece.plainBlocks }
         guard held > 0 else { return 0 }

@@ -5,7 +5,7 @@
 final class BlockCache {
     /// The number of slots in which a block may be cached.
     private static let ways = 4
-    /// Only one in so many new blocks evicts another. Most blocks are read once, and are not worth a copy.
+    /// Only one in this many new blocks evicts another. Most blocks are read once, and are not worth a copy.
     private static let missesPerEviction: UInt = 4
 
     private let sets: Int

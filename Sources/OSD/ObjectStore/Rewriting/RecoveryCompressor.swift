@@ -78,7 +78,7 @@ final class RecoveryCompressor<Device: BlockDevice> {
 
     var hasSelectedUnits: Bool { !selected.isEmpty }
 
-    /// The form of a write of so many bytes to one unit; nil if it stays plain. While units are selected, every write
+    /// How a write of this size to one unit is stored; nil if it stays plain. While units are selected, every write
     /// must ask. A plain unit that is changed in place stays plain, because no space was reserved for it.
     func take(_ bytes: Int, of object: CachedObject, _ index: Int, replacesUnit: Bool) -> PreparedForm? {
         guard let (form, bytesLeft) = selected.removeValue(forKey: index) else { return nil }

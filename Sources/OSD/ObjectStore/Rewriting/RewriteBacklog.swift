@@ -50,7 +50,7 @@ struct RewriteBacklog {
     private var ready = Deque<Entry>()
     /// Exactly the entries with oversized units, and the version that has them.
     private var oversized = Deque<(entry: Entry, version: ObjectID)>()
-    /// How many of them may still be taken in this second.
+    /// How many oversized entries may still start a job in this second.
     private var allowedUnpackJobs = RewriteLimits.promptUnpackJobs
     /// How many entries have left `ready`.
     private(set) var servedCount = 0

@@ -59,11 +59,11 @@ final class RewriteJob<Device: BlockDevice, Keys: KeyValueStore> {
         entry.taken & (unpacks ? .max : ~entry.changed) & UnitMask(unit: index) != 0
     }
 
-    /// What is still valid of a rewrite, after the changes since it was read.
+    /// The part of a rewrite that later changes have not invalidated.
     func remainder(of rewrite: Rewrite) -> (RewriteGroup, CompressionTask)? {
         let old = rewrite.group
         guard unpacks else { return isCurrent(old) ? (old, rewrite.task) : nil }
-        // An equal piece could be a new one in the same place.
+        // A piece that compares equal could be a new one at the same location.
         guard let group = groups(at: old.index, of: old.users.map(\.object)).first,
             group.pieces[0].piece.compressed === old.pieces[0].piece.compressed, group.blocks & ~old.blocks == 0
         else { return nil }

@@ -24,13 +24,14 @@ enum RewriteLimits {
     static let bytesPerRequest = 16 << 10
     /// A write counts more than a read, because it waits for the rewriter's records on every copy.
     static let requestsPerWrite = 4
-    /// So many jobs a second unpack at once. Further units wait for the next second, and share their jobs.
+    /// This many unpacking jobs may start in a second. Further units wait for the next second, and share their jobs.
     static let promptUnpackJobs = 32
-    /// In a nearfull store, overwritten blocks must not pile up: the least work is higher, and the delay is short.
+    /// In a nearfull store, overwritten blocks must not pile up: the minimum work is higher, and the delay is short.
     static let minWorkWhenNearfull = 2048
     static let maxDelayWhenNearfull = 2
 
-    /// Sparse units are emptied when gaps have grown by the compressed blocks divided by this, and by `minGapBlocks`.
+    /// Sparse units are emptied once the gaps have grown by this fraction (1/n) of the compressed blocks, and by at
+    /// least `minGapBlocks`.
     static let gapDivisor = 32
     static let gapDivisorWhenFull = 128
     static let minGapBlocks = 64
@@ -39,9 +40,10 @@ enum RewriteLimits {
 
     /// Free units that writes leave to the rewriter. It needs new space before it can free any.
     static let reservedUnits = 4
-    /// Space may be short from this many bytes below the limit for clients.
+    /// Space can count as short once usage is within this many bytes of the limit for clients.
     static let shortageMarginBytes: UInt64 = 16 << 20
-    /// From this many bytes below that limit, the OSD counts as full, or does so after writes within the allowed lag.
+    /// Within this many bytes of that limit, the OSD is full, or becomes full after the writes that `allowedLag`
+    /// permits.
     static let fullMarginBytes: UInt64 = 6 << 20
     /// While space is short, the rewriter must examine this many units for each 64 KiB written, because it may free
     /// only an eighth of each. It must also gain on small writes. Writes wait when it is `allowedLag` units behind.
@@ -50,7 +52,7 @@ enum RewriteLimits {
     static let allowedLag = 256
     /// Waits are reported if this many of the last eight seconds had one.
     static let reportedDelaySeconds = 3
-    /// After this many compressing steps or seconds of work in vain, no write waits for the rewriter to free space.
+    /// Writes stop waiting for the rewriter after this many steps, or seconds, that freed no space.
     static let stepsWithoutGain = 64
     static let secondsWithoutGain = 20
     /// Seconds for which data that was compressed for recovery waits for its transaction.

@@ -29,7 +29,7 @@ final class RewriteQueue<Keys: KeyValueStore> {
     }
     private(set) var trackedPools: [PoolID] = []
     private(set) var backlog = RewriteBacklog()
-    /// The backlog's `servedCount` at the last scan, and when it reaches the last listed object.
+    /// The backlog's `servedCount` at the last scan, and the count at which the last listed object is served.
     private var servedAtScan = 0
     private var servedAtEndOfListing = 0
 

@@ -82,7 +82,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
 
     private var gaps: Int { allocator.space.units.freePartBlocks }
 
-    /// The growth of the gaps that is worth a pass.
+    /// How much the gaps must grow before a pass begins.
     private var gapLimit: Int {
         let blocks = allocator.compressedTotals.values.reduce(0) { $0 + max(0, $1.storedBytes) } / StoreLimits.blockSize
         let divisor = allocator.space.isFull ? RewriteLimits.gapDivisorWhenFull : RewriteLimits.gapDivisor
@@ -161,7 +161,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
 
     // MARK: Steps
 
-    /// Urgent work ignores the pace and the delay. So does unpacking, and a job that is in its way.
+    /// Urgent work ignores the pace and the delay. So do unpacking, and any job that blocks unpacking.
     func isStepDue(isUrgent: Bool) -> Bool {
         guard phase == .idle, canWork else { return false }
         if job?.unpacks == true || queue.backlog.isUnpackingDue { return true }

@@ -16,10 +16,10 @@ final class WriteThrottle<Device: BlockDevice, Keys: KeyValueStore> {
     private var waiting: [(token: UInt64, bytes: UInt64?)] = []
     /// The number of examined units at which the rewriter has caught up with the writes.
     private var target = 0
-    /// What the last admitted write adds to the target once it is submitted. A write may ask several times.
+    /// How much the last admitted write raises the target when it is submitted. A write may ask several times.
     private var charge = 0
     private(set) var delayedWrites: UInt64 = 0
-    /// The least `liveBytes` since the rewriter had no work, and whether the OSD has been full all that time.
+    /// The lowest `liveBytes` since the rewriter was last idle, and whether the OSD has been full all that time.
     private var atRest: (bytes: UInt64, isFull: Bool)?
     /// A bit for each of the last seconds in which a client's write waited.
     private var delaySeconds: UInt8 = 0
@@ -117,8 +117,8 @@ final class WriteThrottle<Device: BlockDevice, Keys: KeyValueStore> {
         (target, charge) = (max(target, rewriter.examinedUnits) + charge, 0)
     }
 
-    /// Ends all waits if the oldest is over. The writes ask again, and may have to wait again. The order rotates,
-    /// because otherwise the successors of the first write could take all the space each time.
+    /// Wakes all waiting writes once the oldest may continue. The writes ask again, and may have to wait again. The
+    /// order rotates, because otherwise the successors of the first write could take all the space each time.
     func release(committedLSN: UInt64, into completions: inout [Completion]) {
         guard let first = waiting.first, !mustWait(for: first.bytes, committedLSN: committedLSN) else { return }
         completions += (waiting.dropFirst() + [first]).map { .loaded($0.token) }

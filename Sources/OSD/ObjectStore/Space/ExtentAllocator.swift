@@ -101,7 +101,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
 
     // MARK: - Pieces
 
-    /// Allocates up to so many units, and grows the store if necessary.
+    /// Allocates up to the given number of units, and grows the store if necessary.
     typealias UnitSource = (Int) throws(StoreError) -> (first: UInt32, count: Int)
 
     /// The sizes of each pool's compressed pieces and loose blocks, with their share of the gaps in divided units.
@@ -272,7 +272,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     /// Whether records may be packed. A crash can undo the end of the conversion after the version was written.
     var hasFormat7: Bool { conversion.version == Superblock.newestVersion && conversion.isComplete }
 
-    /// Records that both superblocks have reached this version.
+    /// Records that both superblocks have reached this format version.
     func markWritten(version: UInt32) { conversion.markWritten(version: version) }
 
     var pageCount: UInt32 { UInt32((space.units.count + MapPage.units - 1) / MapPage.units) }

@@ -26,9 +26,9 @@ final class AttachedSubsystems: SubsystemDirectory {
     private let queries = Atomic(0)
     private let lookups = Atomic(0)
 
-    /// Anybody can cause queries. They must leave room for the gateway's other commands, which fence writers.
+    /// Any peer can trigger these queries. They must not crowd out the gateway's other commands, which fence writers.
     private static let maxQueries = 128
-    /// Lookups in an inactive PG outlast their discovery.
+    /// A lookup in an inactive PG continues after its discovery request has timed out.
     private static let maxLookups = 1024
     private static let timeout: Duration = .seconds(5)
 
@@ -84,7 +84,7 @@ final class AttachedSubsystems: SubsystemDirectory {
         }
     }
 
-    /// False if that is not known in time.
+    /// Also false after a timeout.
     private func isGone(_ disk: NVMeDisk, of host: String, deadline: ContinuousClock.Instant) async -> Bool {
         guard .now < deadline else { return false }
         let answer = try? await withTimeout(deadline - .now, then: .abandon) { [self] () async throws -> Bool in
@@ -95,7 +95,7 @@ final class AttachedSubsystems: SubsystemDirectory {
         return answer == true
     }
 
-    /// All gateways. This one's wildcard listener has the address at which the host has reached it.
+    /// All gateways. For this gateway's wildcard listener, it lists the address that the host connected to.
     private func gateways(reachedAt reached: Endpoint) async throws(OpenFailure) -> [NVMeGateway] {
         let all: [NVMeGateway] = try await ask(NVMeRequest.gateways), own = listeners.withLock { $0 }
         return all.filter { gateway in !own.contains { $0.announced.address == gateway.address } }

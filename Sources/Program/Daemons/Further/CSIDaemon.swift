@@ -22,7 +22,7 @@ package struct CSIDaemon: Sendable {
     private let key: KeySource
     private let logger = DaemonLog.logger(kind)
     private let log: @Sendable (String) -> Void
-    /// The first one ends the process, which Kubernetes then starts again.
+    /// The first failure ends the process, which Kubernetes then starts again.
     private let failures = AsyncStream.makeStream(of: CommandError.self, bufferingPolicy: .bufferingOldest(1))
 
     package init(name: String, socket: String, monitors: [Endpoint], key: KeySource) throws(CommandError) {

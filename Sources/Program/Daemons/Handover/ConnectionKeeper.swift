@@ -29,7 +29,7 @@ package enum ConnectionKeeper {
         keep(for: link)
     }
 
-    /// Takes one parcel, and gives it away once.
+    /// Receives one parcel, and hands it to the first successor that asks.
     package static func keep(for link: HandoverLink) {
         defer { link.close() }
         guard let parcel = link.receiveParcel() else { return }
@@ -59,7 +59,7 @@ package enum ConnectionKeeper {
         posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO)
         posix_spawnattr_init(&attributes)
         defer { posix_spawnattr_destroy(&attributes) }
-        // The keeper would inherit that these signals are ignored and blocked.
+        // Otherwise the keeper would inherit these signals as ignored and blocked.
         var signals = sigset_t()
         sigemptyset(&signals)
         posix_spawnattr_setsigmask(&attributes, &signals)

@@ -6,7 +6,7 @@ import NBD
 import Synchronization
 import Wire
 
-/// What has the connections of a gateway's previous run.
+/// The source of the connections of a gateway's previous run.
 package protocol ConnectionSource: Sendable {
     /// Fetches the connections. Only the first call can succeed.
     func takeConnections(_ logger: Logger) async -> HandedState?

@@ -8,7 +8,8 @@ import NIOCore
 
 /// The next run of this process: the executable that is installed at this program's path at the time of the restart.
 struct Successor {
-    /// A successor starts with SIGHUP ignored, so that a reload cannot end it. This variable tells that from `nohup`.
+    /// A successor starts with SIGHUP ignored, so that a reload cannot end it. This variable distinguishes that case
+    /// from `nohup`.
     static let hangupVariable = "NACRE_HANDLES_HANGUP"
 
     private let path: String?
@@ -31,7 +32,7 @@ struct Successor {
         self.keeper = keeper
         if throughServiceManager { ServiceManager.store(keeper.link) }
         let state = await handOver(deadline)
-        // The keeper needs as much memory again.
+        // The keeper holds a second copy of this memory.
         nacre_memory_give_back()
         let parcel = HandoverLink.Parcel(bytes: state.encoded, descriptors: state.descriptors)
         if await runBlocking({ keeper.link.send(parcel) }) {

@@ -27,7 +27,7 @@ struct HostMonitor {
 
     /// Starts the monitor, and creates it first if the cluster needs one. Returns its name and its address; nil for a
     /// host without a monitor. If there are other monitors, and this one cannot start, the reason is logged, and the
-    /// host continues without it. A join fails instead, because somebody is there to correct it.
+    /// host continues without it. A join fails instead, because an administrator is present to correct it.
     func start(
         _ member: Membership, _ key: KeySource, _ serving: @Sendable (RunningDaemon) -> Void
     ) async throws(CommandError) -> (name: String, place: Endpoint)? {

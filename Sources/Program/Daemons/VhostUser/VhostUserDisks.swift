@@ -17,7 +17,7 @@ actor VhostUserDisks {
     private let lookup: VhostUserLookup
     private let listen: Listen
     private let logger: Logger
-    /// A failure is the answer to every request: the records cannot be read, or the gateway is stopping.
+    /// If set, every request fails with this error: the records cannot be read, or the gateway is stopping.
     private var table: Result<VhostUserTable, CommandError>
     /// By the paths of the sockets. A server without a record is completing its last requests.
     private var servers: [String: Result<VirtioBlockServer, any Error>] = [:]

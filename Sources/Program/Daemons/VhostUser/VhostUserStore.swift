@@ -25,7 +25,7 @@ struct VhostUserStore: Sendable {
             if errno == EEXIST { return }
             throw LocalFile.failure(directory)
         }
-        // The owners of sockets must get through, whatever the umask is.
+        // The owners of sockets need search permission here, whatever the umask is.
         guard fchmodat(AT_FDCWD, directory, 0o711, AT_SYMLINK_NOFOLLOW) == 0 else { throw LocalFile.failure(directory) }
         // A service must be able to use what root has created in its directory.
         var status = stat()

@@ -45,8 +45,8 @@ package struct VhostUserTable: Report, Sendable {
 }
 
 extension VhostUserDisk {
-    /// What must never change behind one socket, because QEMU reconnects without a check and repeats its requests.
-    /// Serial numbers tell the sockets of several readers apart.
+    /// The properties that must never change for one socket, because QEMU reconnects without a check and repeats its
+    /// requests. Serial numbers tell the sockets of several readers apart.
     fileprivate var socketKey: String {
         let access = options.isReadOnly ? "ro \(options.serial ?? "")" : "rw"
         return "\(identity) \(imageId ?? "-") \(options.attachment ?? 0) \(access)"

@@ -25,7 +25,7 @@ struct RequestOptions: Sendable {
     }
 
     var version: VersionID?
-    /// What a copy reads.
+    /// The source of a copy.
     var source: Object?
     var listing = Listing(prefix: "")
     /// True for the requests of an upload before its completion.
@@ -84,7 +84,7 @@ struct RequestOptions: Sendable {
             "x-amz-tagging-directive", S3Operation.copySource, Encryption.header,
         ] + ClientKey.ownHeaders + ClientKey.sourceHeaders)
 
-    /// Adds what the query of an S3 request says.
+    /// Adds the options in the query string of an S3 request.
     mutating func read(_ address: Address, for kind: S3Operation.Kind) throws(S3Error) {
         switch kind {
         case .onObject(.beginUpload, _), .onObject(.putPart, _), .onObject(.copyPart, _): isUploadStep = true
