@@ -42,7 +42,7 @@ import Wire
     @Test(
         arguments: [([], [3, 7], "osd.3 @1 replica"), ([], [1, 3], "osd.1 @1"), ([3], [1, 3], "osd.3 @1 replica")]
             as [([Int32], [Int32], String)])
-    func roomComesAfterHost(host: [Int32], room: [Int32], target: String) {
+    func readPrefersOwnHostThenOwnRoom(host: [Int32], room: [Int32], target: String) {
         (story.objecter.localOSDs, story.objecter.roomOSDs) = (host.map { OSDID($0) }, Set(room.map { OSDID($0) }))
         story.submit("a", read)
         #expect(story.lines == ["1 → \(target)"])

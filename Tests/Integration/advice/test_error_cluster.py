@@ -116,20 +116,20 @@ def test_advice_does_what_was_meant(nacre, name):
     assert text in nacre(*query.split())
 
 
-def test_blocklisted_range(nacre):
+def test_advice_works_for_blocklisted_range(nacre):
     addresses = "192.0.2.0/24"
     for verb in "add", "rm":
         follow(nacre, nacre.refused("osd", "blocklist", verb, addresses), f"osd blocklist range {verb}", addresses)
         assert ("192.0.2.0" in nacre("osd", "blocklist", "ls")) == (verb == "add")
 
 
-def test_forgotten_flag(cluster, nacre):
+def test_advice_works_for_forgotten_flag(cluster, nacre):
     nacre("osd", "add-noout", "osd.0")
     follow(nacre, cluster.health_checks()["OSD_FLAGS"]["detail"][0]["message"], "osd unset-group")
     assert "OSD_FLAGS" not in cluster.health_checks()
 
 
-def test_option_for_a_warning(nacre):
+def test_advice_works_for_option_for_a_warning(nacre):
     nacre("config", "set", "mon", "mon_allow_pool_size_one", "true")
     nacre("osd", "pool", "create", "single", 1)
     nacre("osd", "pool", "set", "single", "size", 1, "--yes-i-really-mean-it")
@@ -140,7 +140,7 @@ def test_option_for_a_warning(nacre):
     nacre("health", "unmute", "POOL_NO_REDUNDANCY")
 
 
-def test_too_many_mutes(cluster, nacre, workspace):
+def test_advice_works_for_too_many_mutes(cluster, nacre, workspace):
     with CephClients(cluster, workspace).connect() as connection:
         for letters in itertools.product(string.ascii_uppercase[:16], repeat=2):
             command = {"prefix": "health mute", "code": "".join(letters), "sticky": True}
@@ -150,7 +150,7 @@ def test_too_many_mutes(cluster, nacre, workspace):
     mute()
 
 
-def test_wrong_file_of_disk_keys(nacre, workspace):
+def test_advice_works_for_wrong_file_of_disk_keys(nacre, workspace):
     (workspace / "keys").write_text(f"{uuid.uuid4()} {'ab' * 32} disk\n")
     load = nacre.extended("disk", "key", "import", "-i")
     load("keys")
@@ -159,13 +159,13 @@ def test_wrong_file_of_disk_keys(nacre, workspace):
     load("right")
 
 
-def test_balancer_as_a_module(nacre):
+def test_advice_works_for_balancer_as_a_module(nacre):
     nacre("balancer", "on")
     follow(nacre, printed(nacre, "mgr", "module", "disable", "balancer"), "balancer off")
     assert not nacre.json("balancer", "status")["active"]
 
 
-def test_setting_told_to_a_daemon(cluster, nacre, workspace):
+def test_advice_works_for_setting_told_to_a_daemon(cluster, nacre, workspace):
     clients, setting = CephClients(cluster, workspace), ("mon_osd_down_out_interval", 700)
     with clients.connect() as connection:
         *_, message = connection.mon_command(json.dumps({"prefix": "injectargs"}), b"", target="a")
@@ -177,13 +177,13 @@ def test_setting_told_to_a_daemon(cluster, nacre, workspace):
     ("refused", "advice", "arguments"),
     [("osd balance --dry-run --map", "osd getmap", "-o"), ("rados -p rbd import", "rados export", "-p rbd")],
 )
-def test_wrong_kind_of_file(nacre, workspace, refused, advice, arguments):
+def test_advice_works_for_wrong_kind_of_file(nacre, workspace, refused, advice, arguments):
     (workspace / "wrong").write_text("something else entirely\n")
     follow(nacre, nacre.refused(*refused.split(), "wrong"), advice, *arguments.split(), "right")
     nacre(*refused.split(), "right")
 
 
-def test_pools_and_users_of_s3(cluster, nacre):
+def test_advice_works_for_pools_and_users_of_s3(cluster, nacre):
     create = nacre.extended("s3", "user", "create", "alice")
     for name in "s3.index", "s3.data", "cold":
         nacre("osd", "pool", "create", name, 1)
@@ -199,7 +199,7 @@ def test_pools_and_users_of_s3(cluster, nacre):
     move()
 
 
-def test_wrong_master_keys(nacre, workspace):
+def test_advice_works_for_wrong_master_keys(nacre, workspace):
     (workspace / "keys").touch(0o600)
     (workspace / "keys").write_text("secret\n")
     serve = nacre.extended("s3", "serve", "--listen", workspace.address(), "--master-keys", "keys")
@@ -215,11 +215,11 @@ def files(cluster, nacre, workspace):
     cluster.stop("mds.a")
 
 
-def test_other_rights_to_files(nacre, files):
+def test_advice_works_for_other_rights_to_files(nacre, files):
     Case(KEY, "fs authorize files client.{name} / rw", "auth rm: client.{name}").run(nacre, name="web")
 
 
-def test_object_without_a_file(nacre, files):
+def test_advice_works_for_object_without_a_file(nacre, files):
     pool = ("-p", "cephfs.files.data")
     nacre("rados", *pool, "create", "stray")
     message = files.fs.refused("check", "files", "--data-objects")
@@ -227,7 +227,7 @@ def test_object_without_a_file(nacre, files):
     files.check()
 
 
-def test_quota_outside_a_subvolume(cluster, nacre, files):
+def test_advice_works_for_quota_outside_a_subvolume(cluster, nacre, files):
     import cephfs  # The smoke tests run without it.
 
     quota = ("ceph.quota.max_bytes", b"1048576", 0)

@@ -28,7 +28,7 @@ def check_object(nacre):
     assert nacre("rados", "-p", "rbd", "get", "object", "-") == "kept"
 
 
-def test_no_monitor_answers(workspace):
+def test_advice_works_for_silent_monitors(workspace):
     host = SingleHost(workspace, *QUIET)
     message = host.nacre.refused("status", "--connect-timeout", 1)
     monitor = host.nacre.spawn("mon", *recommended(message, "mon", "--data", "mon", "--listen", host.monitor))
@@ -41,7 +41,7 @@ def test_no_monitor_answers(workspace):
     host.process.stop()
 
 
-def test_last_monitor(own_cluster, workspace):
+def test_advice_works_for_last_monitor(own_cluster, workspace):
     cluster = own_cluster(monitors=1, osds=0, encrypted=False)
     cluster.stop("nbd")
     nacre, address = cluster.nacre, workspace.address()
@@ -108,7 +108,7 @@ def test_unavailable_pool_is_deleted(own_cluster):
 
 
 @pytest.mark.parametrize("command", ["osd balance", "balancer on"])
-def test_uneven_data(own_cluster, command):
+def test_advice_works_for_uneven_data(own_cluster, command):
     nacre = own_cluster().nacre
     nacre("balancer", "off")
     nacre("config", "set", "mon", "mon_rebalance_interval", 1)
@@ -117,7 +117,7 @@ def test_uneven_data(own_cluster, command):
     wait_until("the data is even", lambda: nacre.json("balancer", "status")["no_optimization_needed"])
 
 
-def test_older_version_on_another_osd(own_cluster, workspace):
+def test_advice_works_for_older_version_on_another_osd(own_cluster, workspace):
     cluster = own_cluster()
     nacre = cluster.nacre
     nacre("osd", "pool", "delete", "rbd", "rbd", "--yes-i-really-really-mean-it")
@@ -154,7 +154,7 @@ def test_older_version_on_another_osd(own_cluster, workspace):
     check_object(nacre)
 
 
-def test_stop_with_a_damaged_shard(own_cluster, workspace):
+def test_advice_works_for_stop_with_a_damaged_shard(own_cluster, workspace):
     cluster = own_cluster(osds=4)
     nacre = cluster.nacre
     nacre("config", "set", "osd", "osd_scrub_auto_repair", "false")
@@ -172,7 +172,7 @@ def test_stop_with_a_damaged_shard(own_cluster, workspace):
     disk.check()
 
 
-def test_class_directory_of_another_user(own_cluster, workspace):
+def test_advice_works_for_class_directory_of_another_user(own_cluster, workspace):
     cluster, directory = own_cluster(osds=0), workspace / "classes"
     directory.mkdir()
     directory.chmod(0o777)
@@ -183,7 +183,7 @@ def test_class_directory_of_another_user(own_cluster, workspace):
     cluster.add_osd("--class-dir", directory)
 
 
-def test_ended_osd_of_a_host(workspace):
+def test_advice_works_for_ended_osd_of_a_host(workspace):
     host = SingleHost(workspace, *QUIET)
     host.up("--osds", 4)
     store_object(host.nacre, workspace)
@@ -227,7 +227,7 @@ def test_host_is_replaced(hosts, workspace):
     check_object(nacre)
 
 
-def test_lost_and_unwanted_monitor(hosts):
+def test_advice_works_for_lost_and_unwanted_monitor(hosts):
     first, second, third = hosts
     first.up("--mon-listen", first.address, "--osds", 0, *QUIET)
     for host in second, third:
@@ -247,7 +247,7 @@ def test_lost_and_unwanted_monitor(hosts):
     assert third.name not in third.voters()
 
 
-def test_older_copy_of_a_disk_on_another_host(hosts, workspace):
+def test_advice_works_for_older_copy_of_a_disk_on_another_host(hosts, workspace):
     first, second, _ = hosts
     first.up("--mon-listen", first.address, *QUIET)
     second.join(first, "--osds", 0, "--no-mon", *QUIET)

@@ -23,7 +23,7 @@ def package():
         yield build_package(workspace)
 
 
-def test_new_host(workspace, hosts, package):
+def test_advice_works_for_new_host(workspace, hosts, package):
     system = Container(workspace, hosts[0], package)
     nacre, first, second = system.nacre, plug_new(system, "sdb"), plug_new(system, "sdc")
     system.run("mkfs.ext4", "-q", first)
@@ -37,7 +37,7 @@ def test_new_host(workspace, hosts, package):
     setup("--osd-disk", second)
 
 
-def test_host_without_services(workspace, hosts, package):
+def test_advice_works_for_host_without_services(workspace, hosts, package):
     system = Container(workspace, hosts[0], package)
     disk = plug_new(system, "sdb")
     up = recommended(system.nacre.refused("disk", "add", disk), "up --osd-disk", disk, "--data", "/srv/data", *SMALL)
@@ -87,12 +87,12 @@ def system(shared_system):
     assert shared_system.nacre("rados", "-p", "rbd", "get", "object", "-") == "host1\n"
 
 
-def test_needed_disk(system):
+def test_advice_works_for_needed_disk(system):
     message = system.nacre.refused("disk", "rm", "/dev/sdd")
     assert "removed" in follow(system.nacre, message, "disk replace", "/dev/sdd", plug_new(system, "new"), *SMALL)
 
 
-def test_ejected_disk_with_a_damaged_file_system(system):
+def test_advice_works_for_ejected_disk_with_a_damaged_file_system(system):
     nacre, before = system.nacre, set(system.disks())
     add = recommended(printed(nacre, "disk", "eject", "/dev/sdb"), "disk add", "/dev/sdb")
     # e2fsck does not repair this without asking.
@@ -104,7 +104,7 @@ def test_ejected_disk_with_a_damaged_file_system(system):
     assert set(system.disks()) == before
 
 
-def test_disk_of_a_purged_osd(system):
+def test_advice_works_for_disk_of_a_purged_osd(system):
     nacre, disk, before = system.nacre, plug_new(system, "purged"), set(system.disks())
     add = nacre.extended("disk", "add", disk, *SMALL)
     add()
@@ -118,20 +118,20 @@ def test_disk_of_a_purged_osd(system):
     follow(nacre, nacre.refused("disk", "replace", disk, "/dev/sdb"), "disk rm", disk)
 
 
-def test_ejected_directory(system):
+def test_advice_works_for_ejected_directory(system):
     system.run("mkdir", "/srv/osd")
     system.nacre("disk", "add", "/srv/osd", *SMALL)
     follow(system.nacre, system.nacre.refused("disk", "eject", "/srv/osd"), "disk rm", "/srv/osd")
 
 
-def test_backup_directory_of_root(system):
+def test_advice_works_for_backup_directory_of_root(system):
     system.run("mkdir", "/srv/backups")
     add = ("backup", "target", "add", "nas", "/srv/backups")
     follow(system.run, printed(system.nacre, *add), "chown")
     assert "chown" not in printed(system.nacre, *add)
 
 
-def test_key_for_a_new_file_system(system):
+def test_advice_works_for_key_for_a_new_file_system(system):
     system.nacre("auth", "enable")
     system.systemctl("restart", "nacre")
     # Ceph's packages, which have the mount helper, create it.

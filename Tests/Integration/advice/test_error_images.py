@@ -105,7 +105,7 @@ def test_clone_in_the_trash_outlives_its_parent(cluster, images, nacre, pool, di
     assert_same(cluster.content(f"{pool}/clone"), DATA)
 
 
-def test_snapshots_in_the_trash(images, nacre, disk):
+def test_advice_works_for_snapshots_in_the_trash(images, nacre, disk):
     images.rbd("snap", "create", "disk@s")
     images.rbd("trash", "mv", disk)
     message = images.rbd.refused("trash", "rm", images.rbd.json("trash", "ls")[0]["id"])
@@ -114,7 +114,7 @@ def test_snapshots_in_the_trash(images, nacre, disk):
     images.rbd("rm", disk)
 
 
-def test_renamed_group_snapshot(images, nacre, pool, disk):
+def test_advice_works_for_renamed_group_snapshot(images, nacre, pool, disk):
     for words in ("create", "g"), ("image", "add", "g", disk), ("snap", "create", "g@s"):
         images.rbd("group", *words)
     (name,) = images.snapshots(disk, "--all")
@@ -123,14 +123,14 @@ def test_renamed_group_snapshot(images, nacre, pool, disk):
     images.rbd("group", "snap", "rollback", "g@t")
 
 
-def test_image_in_use(images, nacre, disk, workspace):
+def test_advice_works_for_image_in_use(images, nacre, disk, workspace):
     assert NBDClient(workspace, images.uri("disk")).write(1) == "ok"
     wait_until("the client is reported", lambda: "peer" in images.rbd.json("status", disk)["watchers"][0])
     follow(nacre, images.rbd.refused("rm", disk), "rbd disconnect", disk, "127.0.0.1")
     images.rbd("rm", disk)
 
 
-def test_interrupted_removal_of_an_attachment(images, nacre, disk, workspace):
+def test_advice_works_for_interrupted_removal_of_an_attachment(images, nacre, disk, workspace):
     address = workspace.address()
     gateway = images.start_gateway("gateway", "--listen", address)
     add = ("attachment", "add", disk, "host")
@@ -147,7 +147,7 @@ def test_interrupted_removal_of_an_attachment(images, nacre, disk, workspace):
     gateway.stop()
 
 
-def test_imported_qcow2(cluster, images, pool, workspace):
+def test_advice_works_for_imported_qcow2(cluster, images, pool, workspace):
     run = Command(workspace)
     (workspace / "data").write_bytes(DATA)
     run("qemu-img", "convert", "-O", "qcow2", "data", "packed")
@@ -156,7 +156,7 @@ def test_imported_qcow2(cluster, images, pool, workspace):
     assert_same(cluster.content(f"{pool}/raw"), DATA)
 
 
-def test_existing_and_read_only_target(nacre, target, disk):
+def test_advice_works_for_existing_and_read_only_target(nacre, target, disk):
     message = target.backup.refused("target", "add", target.name, target.location, "--read-only")
     follow(nacre, message, "backup target set", target.name, "--read-only")
     follow(nacre, target.backup.refused("create", disk, "--to", target.name), "backup target set", target.name)
@@ -175,7 +175,7 @@ def test_removed_target_keeps_its_key(images, nacre, disk, workspace):
     remove("--yes-i-really-mean-it")
 
 
-def test_missing_block(nacre, target, disk):
+def test_advice_works_for_missing_block(nacre, target, disk):
     target.create("disk", "first")
     target.files("blocks")[0].unlink()
     follow(nacre, target.backup.refused("verify", target.name), "backup create", disk, target.name)
@@ -184,7 +184,7 @@ def test_missing_block(nacre, target, disk):
     assert "inherit" not in target.backup.refused("verify", target.name)
 
 
-def test_damaged_manifest(nacre, target, disk):
+def test_advice_works_for_damaged_manifest(nacre, target, disk):
     for name in "first", "second", "third":
         target.create("disk", name)
     target.files("manifests")[1].write_bytes(b"garbage")
@@ -193,7 +193,7 @@ def test_damaged_manifest(nacre, target, disk):
     assert_same(target.content("disk", "third"), DATA)
 
 
-def test_schedule_of_a_removed_image(images, nacre, target, disk):
+def test_advice_works_for_schedule_of_a_removed_image(images, nacre, target, disk):
     schedule = target.backup.extended("schedule")
     schedule("add", "1m", "--image", disk, "--to", target.name, "--keep", 1)
     images.rbd("rm", disk)

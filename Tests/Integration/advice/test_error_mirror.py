@@ -55,7 +55,7 @@ def test_peer_and_witness_come_and_go(sites):
     remove()
 
 
-def test_demoted_image_and_copy(sites):
+def test_advice_works_for_demoted_image_and_copy(sites):
     a, image = sites.a, mirrored_image(sites, "demoted")
     for site in a, sites.b:
         a.mirror("image", "demote", image)
@@ -64,14 +64,14 @@ def test_demoted_image_and_copy(sites):
         site.check(image, DATA)
 
 
-def test_site_without_votes(sites):
+def test_advice_works_for_site_without_votes(sites):
     a, image = sites.a, mirrored_image(sites, "alone", witness=True)
     a.host.disconnect()
     follow(a.nacre, change(a, image).refused(), "rbd mirror pool resume", "alone", sites.b.name)
     change(a, image)()
 
 
-def test_interrupted_takeover_and_its_loser(sites):
+def test_advice_works_for_interrupted_takeover_and_its_loser(sites):
     a, b, image = sites.a, sites.b, mirrored_image(sites, "taken", witness=True)
     sites.cut_link()
     a.write(image, 0, b"a" * 512)
@@ -90,7 +90,7 @@ def test_interrupted_takeover_and_its_loser(sites):
     a.check(f"{image}@{kept}", b"a" * 512 + DATA[512:])
 
 
-def test_wrong_seed(sites):
+def test_advice_works_for_wrong_seed(sites):
     a, b, image = sites.a, sites.b, "seeded/disk"
     sites.enable("seeded")
     a.create(image, DATA)
@@ -103,7 +103,7 @@ def test_wrong_seed(sites):
     b.check(image, DATA)
 
 
-def test_incomplete_first_copy(sites):
+def test_advice_works_for_incomplete_first_copy(sites):
     a, b, image = sites.a, sites.b, "half/disk"
     sites.enable("half")
     a.create(image, DATA)

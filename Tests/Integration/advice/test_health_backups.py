@@ -37,7 +37,7 @@ def schedule(target, *options):
     target.backup("schedule", "add", "1m", start, "--image", "disk", "--to", target.name, "--keep", 20, *options)
 
 
-def test_damaged_block(images, target, workspace):
+def test_advice_works_for_damaged_block(images, target, workspace):
     target.create("disk", "old")
     blocks = target.files("blocks")
     blocks[0].unlink()
@@ -57,7 +57,7 @@ def test_damaged_block(images, target, workspace):
     assert_same(target.content("disk", target.names("disk")[0]), DATA)
 
 
-def test_damaged_manifest(images, target):
+def test_advice_works_for_damaged_manifest(images, target):
     target.create("disk", "old")
     (manifest,) = target.files("manifests")
     target.create("disk", "good")
@@ -69,7 +69,7 @@ def test_damaged_manifest(images, target):
     assert_same(target.content("disk", "good"), DATA)
 
 
-def test_removed_image(images, target):
+def test_advice_works_for_removed_image(images, target):
     target.create("disk", "last")
     target.backup("schedule", "add", "52w", "--image", "disk", "--to", target.name, "--keep", 1)
     wait_until("the image is removed", lambda: images.rbd.succeeds("rm", "disk"))
@@ -80,7 +80,7 @@ def test_removed_image(images, target):
     assert_same(target.content("disk", "last"), DATA)
 
 
-def test_revoked_credentials(images, workspace):
+def test_advice_works_for_revoked_credentials(images, workspace):
     gateway = S3Gateway(images.cluster)
     gateway.client().create_bucket(Bucket="backups")
     old = gateway.restricted_key()
@@ -99,7 +99,7 @@ def test_revoked_credentials(images, workspace):
 
 
 @pytest.mark.timeout(1500)
-def test_late_backup(images, target):
+def test_advice_works_for_late_backup(images, target):
     """A backup is late after ten minutes. At this rate, it needs more than half an hour."""
     target.backup("target", "set", target.name, "--rate-limit", "4K")
     schedule(target)

@@ -41,7 +41,7 @@ def connect(cluster, workspace, export, source="127.0.0.1"):
     return Connection(workspace, cluster.gateways["nbd"], export, source)
 
 
-def test_flags_of_a_group(nacre):
+def test_advice_works_for_flags_of_a_group(nacre):
     nacre("osd", "set-group", "noout", "osd.1")
     advice = Advice(nacre, "OSD_FLAGS")
     advice.run("osd unset-group noout")
@@ -49,21 +49,21 @@ def test_flags_of_a_group(nacre):
 
 
 @pytest.mark.parametrize("who", ["global", "client"])
-def test_short_day(nacre, who):
+def test_advice_works_for_short_day(nacre, who):
     nacre("config", "set", who, "s3_lifecycle_day_seconds", 10)
     advice = Advice(nacre, "S3_SHORT_DAY")
     advice.run("config rm", who=advice.find(r"seconds for (\S+)"))
     advice.wait_for_end()
 
 
-def test_rule_that_finds_too_few_osds(nacre):
+def test_advice_works_for_rule_that_finds_too_few_osds(nacre):
     nacre("osd", "out", 1)
     advice = Advice(nacre, "POOL_UNPLACEABLE")
     advice.run("osd in", osd=1)
     advice.wait_for_end()
 
 
-def test_single_copy(nacre):
+def test_advice_works_for_single_copy(nacre):
     nacre("osd", "pool", "set", "rbd", "size", 1, "--yes-i-really-mean-it")
     advice = Advice(nacre, "POOL_NO_REDUNDANCY")
     advice.run("osd pool set", pool=advice.find("pool '(.+)'"))
@@ -71,7 +71,7 @@ def test_single_copy(nacre):
 
 
 @pytest.mark.parametrize(("check", "quota"), [("POOL_NEAR_FULL", "1100K"), ("POOL_FULL", "500K")])
-def test_quota(nacre, pool, check, quota):
+def test_advice_works_for_quota(nacre, pool, check, quota):
     store_image(nacre, f"{pool}/disk")
     nacre("osd", "pool", "set-quota", pool, "max_bytes", quota)
     advice = Advice(nacre, check)
@@ -81,7 +81,7 @@ def test_quota(nacre, pool, check, quota):
     check_image(nacre, f"{pool}/disk")
 
 
-def test_pause(cluster, nacre, workspace):
+def test_advice_works_for_pause(cluster, nacre, workspace):
     cluster.create_image("rbd/paused")
     client = connect(cluster, workspace, "paused")
     assert client.write(1) == "ok"
@@ -93,7 +93,7 @@ def test_pause(cluster, nacre, workspace):
     advice.wait_for_end()
 
 
-def test_displaced_client(cluster, nacre, workspace):
+def test_advice_works_for_displaced_client(cluster, nacre, workspace):
     cluster.create_image("rbd/moved")
     old, new = (connect(cluster, workspace, "moved", source) for source in ("127.0.0.2", "127.0.0.3"))
     assert [old.write(1), new.write(2), old.write(3)] == ["ok", "ok", "EPERM"]
@@ -104,7 +104,7 @@ def test_displaced_client(cluster, nacre, workspace):
     assert new.read() == 2
 
 
-def test_crash(cluster, nacre):
+def test_advice_works_for_crash(cluster, nacre):
     cluster.daemons["nbd"].child.send_signal(signal.SIGABRT)
     cluster.daemons["nbd"].wait()
     cluster.start_again()
@@ -116,7 +116,7 @@ def test_crash(cluster, nacre):
     assert crash in nacre("crash", "ls")
 
 
-def test_late_scrubs(nacre):
+def test_advice_works_for_late_scrubs(nacre):
     nacre("osd", "set", "nodeep-scrub")
     nacre("config", "set", "osd", "osd_deep_scrub_interval", 10)
     advice = Advice(nacre, "PG_NOT_DEEP_SCRUBBED", "4 pgs", timeout=200)
@@ -127,7 +127,7 @@ def test_late_scrubs(nacre):
     nacre("osd", "unset", "nodeep-scrub")
 
 
-def test_many_repairs(cluster, nacre):
+def test_advice_works_for_many_repairs(cluster, nacre):
     cluster.stop("osd.1")
     for offset in range(0, MIB, 64 * KIB):
         corrupt(cluster, 1, KEPT, offset)
@@ -140,7 +140,7 @@ def test_many_repairs(cluster, nacre):
     advice.wait_for_end()
 
 
-def test_slow_writes(cluster, nacre):
+def test_advice_works_for_slow_writes(cluster, nacre):
     name = f"osd.{(cluster.primary('rbd', 'slow') + 1) % 3}"
     nacre("config", "set", "osd", "osd_op_complaint_time", 2)
     nacre("osd", "set", "nodown")
@@ -155,7 +155,7 @@ def test_slow_writes(cluster, nacre):
     nacre("config", "rm", "osd", "osd_op_complaint_time")
 
 
-def test_unfound_object(cluster, nacre, workspace):
+def test_advice_works_for_unfound_object(cluster, nacre, workspace):
     """osd.0 learns of a write, but the others stop before it gets the data."""
     data = random_bytes(64 * KIB, "unfound")
     cluster.create_image("rbd/unfound", "64K")
@@ -184,7 +184,7 @@ def test_unfound_object(cluster, nacre, workspace):
     assert_same((workspace / "copy").read_bytes(), data)
 
 
-def test_failed_snapshots(cluster, nacre):
+def test_advice_works_for_failed_snapshots(cluster, nacre):
     cluster.rbd("snap", "create", "kept@manual")
     cluster.rbd("snap", "limit", "set", "kept", "--limit", 1)
     cluster.rbd("snap", "schedule", "add", "--image", "kept", "1m", "--keep", 1)
@@ -196,7 +196,7 @@ def test_failed_snapshots(cluster, nacre):
     check_image(nacre, "kept@manual")
 
 
-def test_flags(nacre):
+def test_advice_works_for_flags(nacre):
     for flag in "noout", "nodown", "norebalance", "nobackfill", "norecover", "noscrub", "nodeep-scrub", "pause":
         nacre("osd", "set", flag)
     nacre("osd", "pool", "set", "noautoscale")
@@ -206,7 +206,7 @@ def test_flags(nacre):
     advice.wait_for_end()
 
 
-def test_writes_without_space(cluster, nacre, workspace):
+def test_advice_works_for_writes_without_space(cluster, nacre, workspace):
     cluster.create_image("rbd/patient")
     client = connect(cluster, workspace, "patient@@wait-for-space")
     assert client.write(1) == "ok"

@@ -20,7 +20,7 @@ def start(own_cluster, monitors):
     return cluster
 
 
-def test_monitors(own_cluster, workspace):
+def test_advice_works_for_monitors(own_cluster, workspace):
     cluster = start(own_cluster, 3)
     nacre = cluster.nacre
 
@@ -54,7 +54,7 @@ def test_monitors(own_cluster, workspace):
 
 
 @pytest.mark.parametrize("monitors", [1, 3])
-def test_number_of_groups(own_cluster, monitors):
+def test_advice_works_for_number_of_groups(own_cluster, monitors):
     """Automatic pg_num needs several monitors."""
     cluster = start(own_cluster, monitors)
     nacre, pool = cluster.nacre, cluster.nacre.extended("osd", "pool")
@@ -71,7 +71,7 @@ def test_number_of_groups(own_cluster, monitors):
         check_image(nacre)
 
 
-def test_gateways(own_cluster, workspace):
+def test_advice_works_for_gateways(own_cluster, workspace):
     cluster = start(own_cluster, 1)
     nacre, keyring = cluster.nacre, workspace / "gateway.keyring"
     cluster.stop("nbd")
@@ -94,7 +94,7 @@ def test_gateways(own_cluster, workspace):
     check_image(nacre)
 
 
-def test_copies_on_one_machine(hosts):
+def test_advice_works_for_copies_on_one_machine(hosts):
     first, *others = hosts
     nacre, options = first.nacre, ("--osds", 3, "--busy-poll", 0)
     first.up("--mon-listen", first.address, *options)
@@ -119,7 +119,7 @@ def test_copies_on_one_machine(hosts):
     check_image(nacre)
 
 
-def test_nvme_hosts_without_gateway(own_cluster, workspace):
+def test_advice_works_for_nvme_hosts_without_gateway(own_cluster, workspace):
     cluster = own_cluster()
     cluster.start_gateway("nvme", "--nvme-listen", workspace.address())
     cluster.create_pool("rbd")
@@ -137,7 +137,7 @@ def test_nvme_hosts_without_gateway(own_cluster, workspace):
     assert "NVME_NO_GATEWAY" not in cluster.health_checks()
 
 
-def test_nvme_host_without_the_key_that_all_gateways_require(own_cluster, workspace):
+def test_advice_works_for_nvme_host_without_the_key_that_all_gateways_require(own_cluster, workspace):
     cluster, host = own_cluster(), "nqn.2020-01.org.example:a"
     # The public address makes it require TLS. Nothing connects there.
     cluster.start_gateway("nvme", "--nvme-listen", workspace.address(), "--nvme-public-addr", "192.0.2.1")
@@ -151,7 +151,7 @@ def test_nvme_host_without_the_key_that_all_gateways_require(own_cluster, worksp
     assert "NVME_NO_GATEWAY" not in cluster.health_checks()
 
 
-def test_two_machines_with_one_nqn(own_cluster, workspace):
+def test_advice_works_for_two_machines_with_one_nqn(own_cluster, workspace):
     cluster, address, host = own_cluster(), workspace.address(), host_nqn(1)
     cluster.start_gateway("nvme", "--nvme-listen", address)
     cluster.create_pool("rbd")
@@ -167,7 +167,7 @@ def test_two_machines_with_one_nqn(own_cluster, workspace):
     advice.wait_for_end()
 
 
-def test_interrupted_rollback(own_cluster, workspace):
+def test_advice_works_for_interrupted_rollback(own_cluster, workspace):
     cluster = own_cluster()
     nacre = cluster.nacre
     nacre("osd", "pool", "create", "single", 8, "--size", 1, "--yes-i-really-mean-it")
@@ -195,7 +195,7 @@ def test_interrupted_rollback(own_cluster, workspace):
     advice.wait_for_end()
 
 
-def test_refusing_webhook(own_cluster, workspace):
+def test_advice_works_for_refusing_webhook(own_cluster, workspace):
     nacre, working = own_cluster(1, osds=0).nacre, Receiver(workspace)
     nacre("webhook", "set", "-i", Receiver(workspace, statuses=(404,)).file)
     advice = Advice(nacre, "WEBHOOK_FAILING")
@@ -205,7 +205,7 @@ def test_refusing_webhook(own_cluster, workspace):
     advice.wait_for_end()
 
 
-def test_expiring_certificate(own_cluster):
+def test_advice_works_for_expiring_certificate(own_cluster):
     dashboard = Dashboard(own_cluster(1, osds=0))
     dashboard.use_aged_certificate()
     advice = Advice(dashboard.cluster.nacre, "DASHBOARD_CERTIFICATE")

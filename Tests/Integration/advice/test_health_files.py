@@ -34,7 +34,7 @@ def files(own_cluster, workspace):
         assert client.read(client.open("kept", "r"), 0, 100) == b"content"
 
 
-def test_missing_servers(files):
+def test_advice_works_for_missing_servers(files):
     cluster, nacre = files.cluster, files.cluster.nacre
     cluster.kill("mds.a")
     advice = Advice(nacre, "MDS_ALL_DOWN")
@@ -61,7 +61,7 @@ def test_missing_servers(files):
     advice.wait_for_end()
 
 
-def test_stopped_hosts(hosts):
+def test_advice_works_for_stopped_hosts(hosts):
     hosts.start()
     fs = hosts[0].nacre.extended("fs")
     fs("volume", "create", "files")
@@ -77,7 +77,7 @@ def test_stopped_hosts(hosts):
     assert fs.json("check", "files")["found"] == 0
 
 
-def test_late_release(files):
+def test_advice_works_for_late_release(files):
     """The client cannot write its cache back, because the data pool lacks an OSD."""
     cluster, nacre = files.cluster, files.cluster.nacre
     files.fs("set", "files", "session_timeout", 20)

@@ -48,7 +48,7 @@ def newest_disk(system):
     return max(system.devices.glob("sd*"))
 
 
-def test_stopped_osd(system):
+def test_advice_works_for_stopped_osd(system):
     system.systemctl("stop", "nacre-osd@0")
     advice = Advice(system.nacre, "OSD_DOWN")
     assert "Stopped nacre-osd@0" in system.run(*advice.words("journalctl"))
@@ -69,7 +69,7 @@ def damage_replica(system):
     return name, place["pgid"]
 
 
-def test_damaged_copy(system):
+def test_advice_works_for_damaged_copy(system):
     name, _ = damage_replica(system)
     advice = Advice(system.nacre, "PG_DAMAGED")
     assert name in advice.run("pg list-inconsistent")
@@ -78,7 +78,7 @@ def test_damaged_copy(system):
     advice.wait_for_end()
 
 
-def test_scrub_errors(system):
+def test_advice_works_for_scrub_errors(system):
     _, group = damage_replica(system)
     advice = Advice(system.nacre, "OSD_SCRUB_ERRORS")
     assert group in advice.run("pg ls inconsistent").split()
@@ -97,7 +97,7 @@ def fail_disk(system):
     system.nacre("rados", "-p", "rbd", "put", "probe", "/etc/hostname")
 
 
-def test_disk_that_works_again(system):
+def test_advice_works_for_disk_that_works_again(system):
     before = set(system.disks())
     fail_disk(system)
     advice = Advice(system.nacre, "OSD_DISK_FAILED")
@@ -107,7 +107,7 @@ def test_disk_that_works_again(system):
     assert set(system.disks()) == before
 
 
-def test_failed_disk(system):
+def test_advice_works_for_failed_disk(system):
     fail_disk(system)
     advice = Advice(system.nacre, "OSD_DISK_FAILED")
     advice.run("disk replace", osd=advice.find(OSD), new_disk=plug_new(system))
@@ -115,7 +115,7 @@ def test_failed_disk(system):
 
 
 @pytest.mark.parametrize(("check", "passed", "wear"), [("DEVICE_HEALTH", False, 1), ("DEVICE_WORN", True, 93)])
-def test_ailing_drive(system, check, passed, wear):
+def test_advice_works_for_ailing_drive(system, check, passed, wear):
     log = {"percentage_used": wear, "media_errors": 4711}
     report = json.dumps({"smart_status": {"passed": passed}, "nvme_smart_health_information_log": log})
     smartctl = system.root / "usr/local/sbin/smartctl"
@@ -130,7 +130,7 @@ def test_ailing_drive(system, check, passed, wear):
     errors.wait_for_end()
 
 
-def test_stopped_services(system):
+def test_advice_works_for_stopped_services(system):
     nacre, services = system.nacre, {"BACKUP_IDLE": "nacre-backup", "MIRROR_IDLE": "nacre-mirror"}
     system.systemctl("stop", *services.values())
     system.run("install", "-d", "-o", "nacre", "/srv/backups")
@@ -145,7 +145,7 @@ def test_stopped_services(system):
         advice.wait_for_end()
 
 
-def test_too_few_osds(system):
+def test_advice_works_for_too_few_osds(system):
     system.nacre("osd", "pool", "set", "rbd", "size", 4)
     advice = Advice(system.nacre, "TOO_FEW_OSDS")
     advice.run("disk add", disk=plug_new(system))

@@ -35,7 +35,7 @@ def mirrored(sites, pool, witness=False):
     return f"{pool}/disk"
 
 
-def test_missing_witness(sites):
+def test_advice_works_for_missing_witness(sites):
     image = mirrored(sites, "alone")
     here, there = (Advice(site.nacre, "MIRROR_NO_WITNESS", "alone") for site in (sites.a, sites.b))
     here.run("rbd mirror pool witness", pool="alone", token_file="witness.token")
@@ -44,7 +44,7 @@ def test_missing_witness(sites):
     sites.b.check(image, KEPT)
 
 
-def test_split(sites):
+def test_advice_works_for_split(sites):
     a, b, image = sites.a, sites.b, mirrored(sites, "parted", witness=True)
     sites.cut_link()
     a.write(image, 0, b"at a")
@@ -64,7 +64,7 @@ def test_split(sites):
     ("check", "pool", "values"),
     [("MIRROR_PEER_AWAY", "away", {}), ("CLIENT_REQUESTS_WAIT", "held", {"site": "site-b"})],
 )
-def test_writes_without_a_vote(sites, workspace, check, pool, values):
+def test_advice_works_for_writes_without_a_vote(sites, workspace, check, pool, values):
     a, image = sites.a, mirrored(sites, pool, witness=True)
     a.host.disconnect()
     Advice(a.nacre, "MIRROR_PEER_AWAY", f"{pool}: writes wait")
@@ -79,7 +79,7 @@ def test_writes_without_a_vote(sites, workspace, check, pool, values):
     sites.b.check(image, patched(KEPT, 0, b"\1" * 512))
 
 
-def test_failing_and_lagging_copy(sites):
+def test_advice_works_for_failing_and_lagging_copy(sites):
     a, b, image = sites.a, sites.b, mirrored(sites, "tight")
     b.nacre("osd", "pool", "set-quota", "tight", "max_bytes", "1K")
     Advice(b.nacre, "POOL_FULL")

@@ -173,7 +173,7 @@ def overwrite_and_delete(client, bucket):
 
 
 @pytest.mark.long
-def test_versioned_bucket_without_conditions_or_rights(gateway, images, add_target, workspace):
+def test_backups_work_in_a_versioned_bucket_without_conditions_or_rights(gateway, images, add_target, workspace):
     relay, bucket = Relay(workspace, gateway.address), new_bucket(gateway)
     gateway.client().put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     options = s3_options(workspace, relay.url, gateway.key)

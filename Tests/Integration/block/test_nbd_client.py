@@ -66,7 +66,7 @@ def check_file_system(images, workspace):
     Command(workspace, "e2fsck")("-f", "-n", "vm1.img")
 
 
-def test_lines_of_the_manual(images, system, boot, workspace):
+def test_commands_of_the_manual_work(images, system, boot, workspace):
     cluster, authority = images.cluster, Authority(workspace)
     images.create("start", "1M")
     cluster.start_gateway("plain", "--wait-for-space")

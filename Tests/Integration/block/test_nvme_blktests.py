@@ -47,6 +47,6 @@ def guest():
 
 
 @pytest.mark.parametrize("number", TESTS)
-def test_blktests(guest, number):
+def test_blktests_pass(guest, number):
     output = guest.sh(f"cd /initramfs/blktests; {SETTINGS} ./check nvme/{number:03}")
     assert "[passed]" in output, output

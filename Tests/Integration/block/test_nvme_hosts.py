@@ -291,7 +291,7 @@ def test_paths_leave_watches_for_other_clients(site, workspace):
     assert "128 paths" in site.rbd.error("attachment", "add", "--nvme", host_nqn(8), "disk", status=errno.EDQUOT)
 
 
-def test_wildcard_listeners_on_several_hosts(hosts, workspace):
+def test_wildcard_listeners_announce_reachable_addresses(hosts, workspace):
     first, second, client = hosts
     hosts.add_second_network()
     second.ip("addr", "add", "fd77::2/64", "dev", "eth0", "nodad")

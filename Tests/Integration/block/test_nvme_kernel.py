@@ -148,7 +148,7 @@ def test_printed_script_gives_a_disk_for_ext4(site, guest):
 
 
 @pytest.mark.parametrize("options", ["-g", "-G", "-g -G --nr-io-queues=1 --nr-write-queues=1", "--disable-sqflow"])
-def test_options_of_connect(site, guest, options):
+def test_disk_works_with_each_option_of_connect(site, guest, options):
     line = connect_lines(site.attach(site.create()))[0]
     guest.sh(f"{line.text} {options}")
     disk = guest.disk(line.subsystem)
@@ -214,7 +214,7 @@ def test_held_write_replaces_nothing(site, guest, workspace, options):
 
 
 @pytest.mark.timed
-def test_killed_and_stopped_gateways(site, guest, check_times):
+def test_load_continues_when_gateways_are_killed_and_stopped(site, guest, check_times):
     with guest.load(connect(site, guest, site.create())) as load:
         for ending in "kill", "kill", "stop":
             address = writing_gateway(guest)
@@ -230,7 +230,7 @@ def test_killed_and_stopped_gateways(site, guest, check_times):
 
 @pytest.mark.timed
 @pytest.mark.parametrize("fault", ["frozen", "unplugged"])
-def test_silent_gateway(site, guest, check_times, fault):
+def test_load_continues_when_a_gateway_is_silent(site, guest, check_times, fault):
     with guest.load(connect(site, guest, site.create())) as load:
         address = writing_gateway(guest)
         gateway, host = site.gateways[address], site.gateway_hosts[address]
@@ -278,7 +278,7 @@ def test_round_robin_settles_on_one_path(site, guest):
 
 
 @pytest.mark.parametrize("machine", ["6.12"], indirect=True)
-def test_tls_with_a_replaced_key(site, guest):
+def test_load_continues_while_the_tls_key_is_replaced(site, guest):
     guest.sh("tlshd -s >/dev/console 2>&1 &")
     site.nacre("nvme", "key", "create", HOST)
     disk = connect(site, guest, site.create())

@@ -100,7 +100,7 @@ def test_socket_follows_its_image(gateway, images):
     assert gateway.list.json() == []
 
 
-def test_namespaces_readers_and_attachments(gateway, images):
+def test_disks_honour_namespaces_readers_and_attachments(gateway, images):
     inner = f"{images.pool}/inner"
     images.rbd("namespace", "create", inner)
     images.rbd("create", "--size", "3M", f"{inner}/one")

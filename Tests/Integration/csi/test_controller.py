@@ -69,7 +69,7 @@ def test_bad_requests_change_nothing(volumes):
     assert not volumes.leftovers()
 
 
-def test_sizes_limits_and_reports(volumes, rbd, cluster):
+def test_volumes_get_their_sizes_and_limits(volumes, rbd, cluster):
     def limits(name):
         return {key.removeprefix("conf_rbd_qos_"): value for key, value in rbd.json("image-meta", "list", name).items()}
 
@@ -103,7 +103,7 @@ def test_sizes_limits_and_reports(volumes, rbd, cluster):
     )
 
 
-def test_access_modes(volumes, rbd, cluster, workspace):
+def test_access_modes_limit_who_writes(volumes, rbd, cluster, workspace):
     def connect(name, attachment):
         return Connection(workspace, cluster.gateways["nbd"], f"{volumes.pool}/{name}@@attachment={attachment}")
 
@@ -145,7 +145,7 @@ def test_ordinary_commands_cannot_write_past_the_mark(volumes, rbd, cluster):
     rbd(*write)
 
 
-def test_existing_image_and_its_snapshots(volumes, rbd, cluster, workspace):
+def test_existing_image_is_adopted_with_its_snapshots(volumes, rbd, cluster, workspace):
     data = b"data" * (MIB // 4)
     (workspace.path / "data").write_bytes(data)
     rbd("import", workspace.path / "data", "old")

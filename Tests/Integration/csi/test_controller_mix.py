@@ -108,7 +108,7 @@ class Mix:
 
 
 @pytest.mark.parametrize("steps", [60, pytest.param(1000, marks=SOAK)])
-def test_random_mix_with_kills(own_cluster, workspace, request, steps):
+def test_random_calls_survive_kills_of_the_controller(own_cluster, workspace, request, steps):
     seed = request.config.getoption("seed")
     calls = InterruptedVolumes(Driver(workspace, own_cluster(), "controller", "--pool", "rbd"), "rbd", f"kills {seed}")
     mix = Mix(calls, seed)

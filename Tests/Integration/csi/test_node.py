@@ -72,7 +72,7 @@ def test_volumes_keep_their_data(node):
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_repeated_calls_and_readers(node, kind):
+def test_repeated_calls_change_nothing_and_readers_cannot_write(node, kind):
     node.rbd("namespace", "create", f"rbd/{kind}")
     volume = Volume(node, "a b", kind, parameters={"namespace": kind})
     volume.capability = capability(kind, "SINGLE_NODE_MULTI_WRITER", ["noatime", "discard"])
@@ -102,7 +102,7 @@ def test_repeated_calls_and_readers(node, kind):
 
 
 @pytest.mark.parametrize("kind", FILE_SYSTEMS)
-def test_clones_beside_their_source(node, kind):
+def test_clones_are_mounted_beside_their_source(node, kind):
     volume = Volume(node, "source", kind).set_up()
     node.sh(write(volume))
     source = {"volume": {"volume_id": volume.id}}
@@ -139,7 +139,7 @@ def test_volume_with_data_is_not_formatted(node):
     assert_same(node.rbd("export", "--no-progress", volume.name, "-", text=False), before)
 
 
-def test_mkfs_that_outlives_its_driver(node):
+def test_mkfs_that_outlives_its_driver_keeps_the_volume_locked(node):
     node.sh("""
         mkfifo /run/go
         printf '#!/bin/sh\\nrm /override/mkfs.ext4; cat /run/go; exec mkfs.ext4 "$@"\\n' >/override/mkfs.ext4
@@ -159,7 +159,7 @@ def test_mkfs_that_outlives_its_driver(node):
     volume.tear_down()
 
 
-def test_driver_is_killed_during_concurrent_calls(node, pytestconfig):
+def test_driver_that_is_killed_during_calls_leaves_one_device_per_volume(node, pytestconfig):
     choices = random.Random(pytestconfig.getoption("seed"))
     for _ in range(2):
         volumes = [Volume(node, kind, kind) for kind in KINDS]
@@ -199,7 +199,7 @@ def test_detached_node_cannot_write(node, kind):
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_absent_gateway(node, kind):
+def test_volume_waits_for_an_absent_gateway(node, kind):
     volume = Volume(node, "a", kind).set_up()
     node.gateway.kill()
     node.sh(f"rm -f /run/written; ({write(volume)} && touch /run/written) >/dev/null 2>&1 &")
@@ -245,7 +245,7 @@ def test_resize2fs_runs_only_if_there_is_room(node):
     volume.tear_down()
 
 
-def test_shared_raw_volume(node):
+def test_raw_volume_can_be_shared(node):
     volume = Volume(node, "a", "block", 32 * MIB, "MULTI_NODE_MULTI_WRITER").set_up()
     other = volume.call("ControllerPublishVolume", node_id="other", volume_capability=volume.capability)
     uri = f"nbd://127.0.0.1/rbd/{volume.name}@@attachment={other['publish_context']['attachment']}"

@@ -16,7 +16,7 @@ LEFT_OUT = re.findall(r"^case (.*?)  ", (TOP / "Tests/Conformance/lists/csi-sani
 
 
 @pytest.mark.parametrize("access", ["mount", "block"])
-def test_csi_sanity(access):
+def test_csi_sanity_passes(access):
     if not os.environ.get("CSI_PROGRAMS"):
         pytest.skip("CSI_PROGRAMS names no directory with csi-sanity")
     with guest_node(Path(os.environ["CSI_PROGRAMS"], "csi-sanity").resolve()) as node:

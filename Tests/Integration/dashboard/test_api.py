@@ -105,7 +105,7 @@ def test_job_hides_its_key_and_outlives_its_session(dashboard, cluster, anna, bl
 
 
 @soak
-def test_cancel(dashboard, cluster, admin, blocked):
+def test_cancelled_job_ends_its_process_and_is_logged(dashboard, cluster, admin, blocked):
     image, job = blocked
     other = dashboard.add_user("carl", mon="profile rbd", osd="profile rbd pool=vms")
     assert other.request("POST", "/api/job/cancel", {"id": job["id"]}).status == 404
@@ -117,7 +117,7 @@ def test_cancel(dashboard, cluster, admin, blocked):
 
 
 @soak
-def test_images_in_a_namespace(cluster, anna):
+def test_images_are_changed_in_a_namespace(cluster, anna):
     cluster.rbd("namespace", "create", "vms/team")
     at = {"image": "vms/team/help", "snapshot": "--help"}
     change(anna, "image/create", image=at["image"], size="8M")
@@ -145,7 +145,7 @@ def test_images_in_a_namespace(cluster, anna):
 
 
 @soak
-def test_backups_and_schedules(cluster, admin):
+def test_backups_are_restored_and_schedules_edited(cluster, admin):
     cluster.nacre("backup", "target", "add", "help", cluster.path / "target")
     cluster.create_image("vms/saved", "8M")
     cluster.rbd("bench", "--io-type", "write", "--io-total", "64K", "vms/saved")
@@ -192,7 +192,7 @@ def test_s3_secrets_are_not_kept(cluster, admin):
 
 
 @soak
-def test_pools_and_hosts(cluster, admin):
+def test_pools_and_hosts_are_changed_after_a_preview(cluster, admin):
     assert "exists" in attempt(admin, "pool/create", pool="vms", copies=2)["error"]
     change(admin, "pool/create", pool="help", copies=2)
     change(admin, "pool/quota", pool="help", limit="max_bytes", value="1G")

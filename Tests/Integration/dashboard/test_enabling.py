@@ -49,7 +49,7 @@ def test_certificates_are_replaced_while_sessions_stay(own_cluster, workspace):
     assert "old.example" not in dashboard.enable("--generate")["certificate"]["names"]
 
 
-def test_enabling_and_disabling(own_cluster, workspace):
+def test_dashboard_listens_only_while_it_is_enabled(own_cluster, workspace):
     cluster = own_cluster(1, osds=1, encrypted=False)
     assert "`nacre auth enable`" in cluster.nacre.error("dashboard", "enable", status=errno.EPERM)
     assert "`nacre dashboard enable`" in cluster.nacre.error("dashboard", "certificate", status=errno.ENOENT)
@@ -85,7 +85,7 @@ def test_cluster_on_loopback_opens_to_a_desk(hosts):
     wait_until("the desk reaches the page", lambda: desk.run.succeeds(*fetch))
 
 
-def test_manual_on_every_host_and_without_a_quorum(hosts, workspace):
+def test_dashboard_serves_on_every_host_and_without_a_quorum(hosts, workspace):
     need_packages("jq")
     hosts.start()
     # Its monitor has no vote.

@@ -60,7 +60,7 @@ def write(cluster, image, data):
 
 
 @pytest.mark.core
-def test_life_of_an_image_whose_name_is_markup(cluster, tab):
+def test_image_whose_name_is_markup_can_be_managed(cluster, tab):
     image, data = f"vms/{MARKUP}", random_bytes(MIB)
     tab.click("Create image")
     tab.fill(image="vms/new", size="1M")
@@ -96,7 +96,7 @@ def test_life_of_an_image_whose_name_is_markup(cluster, tab):
     assert tab.evaluate("document.images.length") == 0
 
 
-def test_flatten_and_remove_in_a_namespace(cluster, tab):
+def test_images_of_a_namespace_are_flattened_and_removed(cluster, tab):
     cluster.rbd("namespace", "create", "vms/team")
     cluster.create_image("vms/team/base", "1M")
     cluster.rbd("snap", "create", "vms/team/base@gold")
@@ -130,7 +130,7 @@ def test_image_shows_its_user_and_a_refusal(cluster, tab):
     handle.shutdown()
 
 
-def test_back_up_and_restore(cluster, tab):
+def test_image_is_backed_up_and_restored(cluster, tab):
     cluster.create_image("vms/saved", "1M")
     write(cluster, "vms/saved", data := random_bytes(MIB))
     tab.visit("image", name="vms/saved")
@@ -164,7 +164,7 @@ def test_editing_a_schedule_keeps_its_other_values(cluster, tab, heading, comman
     assert listing.json() == []
 
 
-def test_schedule_of_the_trash(cluster, tab):
+def test_schedule_of_the_trash_is_set_and_removed(cluster, tab):
     listing = cluster.rbd.extended("trash", "purge", "schedule", "ls", "--pool", "vms")
     tab.click("Schedules")
     tab.change("Add schedule", near="trash", pool="vms", interval="52w", start="03:00", confirm="vms")
@@ -173,7 +173,7 @@ def test_schedule_of_the_trash(cluster, tab):
     assert not listing.json()
 
 
-def test_pool_and_quota(cluster, tab):
+def test_pool_is_created_and_gets_a_quota(cluster, tab):
     tab.change("Create pool", pool="<i>", copies=2)
     assert cluster.nacre.json("osd", "pool", "get", "<i>", "size")["size"] == 2
     tab.click("<i>")
@@ -182,7 +182,7 @@ def test_pool_and_quota(cluster, tab):
     tab.shows("3 GiB\nquota")
 
 
-def test_disk_maintenance_mute_and_drain(cluster, tab):
+def test_buttons_change_disks_mutes_and_hosts(cluster, tab):
     def host():
         return next(each for each in cluster.nacre.json("host", "ls") if each["host"] == "shelf")
 
@@ -210,7 +210,7 @@ def test_disk_maintenance_mute_and_drain(cluster, tab):
     assert host()["state"] == "up"
 
 
-def test_s3_users_and_keys(cluster, tab):
+def test_s3_users_and_keys_are_created_and_removed(cluster, tab):
     def shown_key():
         tab.shows("Secret key", within="dialog")
         key = dict(zip(("user", "access_key", "secret_key"), tab.text("dialog dl").splitlines()[1::2], strict=True))
@@ -236,7 +236,7 @@ def test_s3_users_and_keys(cluster, tab):
     assert cluster.nacre.json("s3", "user", "ls") == []
 
 
-def test_file_system(cluster, tab):
+def test_file_systems_are_shown_once_one_exists(cluster, tab):
     tab.shows("Backups", within="nav")
     assert "File systems" not in tab.text("nav")
     cluster.start_daemon("mds.oak", "mds", "--name", "oak")
@@ -286,7 +286,7 @@ def test_stopped_job_is_announced_until_it_is_repeated(cluster, tab):
     assert "interrupted" not in tab.text()
 
 
-def test_keyboard_alone(cluster, visitor):
+def test_page_works_with_the_keyboard_alone(cluster, visitor):
     def enter(first, second):
         visitor.wait("a field has the focus", "document.activeElement.matches('input')")
         visitor.type(first)
@@ -367,7 +367,7 @@ def test_reader_gets_no_buttons_and_leaves_with_the_key(dashboard, cluster, visi
     assert "vms" not in visitor.text()
 
 
-def test_log_out(tab):
+def test_logging_out_ends_the_session(tab):
     tab.click("Log out")
     tab.shows("Log in")
 
@@ -380,7 +380,7 @@ def test_state_is_unknown_without_an_answer(cluster, tab):
     tab.log_in("admin")
 
 
-def test_mirror(workspace, hosts):
+def test_mirror_is_shown_and_its_schedule_edited(workspace, hosts):
     sites = Sites(workspace, hosts)
     sites.start()
     sites.pair("vms")

@@ -79,7 +79,7 @@ def exchange(dashboard, data):
 
 
 @soak
-def test_unusual_requests(dashboard):
+def test_unusual_requests_get_valid_answers(dashboard):
     start = b"GET / HTTP/1.1\r\nHost: localhost\r\n"
     assert exchange(dashboard, (start + b"\r\n") * 99 + start + b"Connection: close\r\n\r\n").count(b" 200 OK") == 100
     assert exchange(dashboard, b"HEAD / HTTP/1.0\r\nHost: localhost\r\n\r\n").endswith(b"\r\n\r\n")

@@ -10,7 +10,7 @@ from harness.processes import wait_until
 pytestmark = pytest.mark.soak("file-clients")
 
 
-def test_calls_of_rook(files):
+def test_calls_of_rook_get_the_answers_it_expects(files):
     fs, pool = files.clients.ceph.extended("fs"), "cephfs.files.data"
     group = fs.extended("subvolumegroup")
     group("create", "files", "csi", f"--pool_layout={pool}")
@@ -23,7 +23,7 @@ def test_calls_of_rook(files):
     assert (info["bytes_quota"], info["data_pool"]) == ("infinite", pool)
 
 
-def test_calls_of_manila(files):
+def test_calls_of_manila_get_the_answers_it_expects(files):
     files.create_key("manila", "mon", "allow r", "mgr", "allow rw")
     guest = {"auth_id": "guest", "tenant_id": "project"}
     with files.manager("manila") as call:

@@ -164,7 +164,7 @@ def test_second_and_abandoned_connections_are_counted(workspace):
         wait_until("both connections count for the OSD", lambda: counted() == [2])
 
 
-def test_one_day(workspace, package, pytestconfig):
+def test_cluster_leaks_nothing_in_a_day(workspace, package, pytestconfig):
     seed, half = pytestconfig.getoption("seed"), (pytestconfig.getoption("seconds") or HOUR) // 2
     dice = random.Random(seed)
     deployment = Deployment(workspace, package, dice)

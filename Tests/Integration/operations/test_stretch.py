@@ -118,7 +118,7 @@ def test_writer_whose_image_is_taken_over_during_a_cut_stays_out(hosts, workspac
     assert new.write(6) == writers[winner].write(6) == "ok"
 
 
-def test_later_hosts_and_pools_and_a_room_that_is_lost(hosts, workspace):
+def test_later_hosts_and_pools_survive_the_loss_of_a_room(hosts, workspace):
     third, rooms = start(hosts)
     gateway = hosts.add()
     gateway.join(third, "--osds", 0, "--location", "datacenter=a")

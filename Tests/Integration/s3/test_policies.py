@@ -159,7 +159,7 @@ def test_policy_can_exempt_parts_from_if_none_match(gateway, s3, bucket):
         assert signed_request(gateway, "POST", f"/{bucket}/k?uploadId={upload}", body, headers)[0] == status
 
 
-def test_dates_in_seconds_and_names_of_principals(gateway, s3, bucket):
+def test_policy_accepts_dates_in_seconds_and_names_of_principals(gateway, s3, bucket):
     past, future, own = int(PAST.timestamp()), int(FUTURE.timestamp()), f"arn:aws:iam:::user/{gateway.key['user']}"
     for operator, key, denying, allowing in (
         ("DateGreaterThan", "aws:CurrentTime", past, future),
