@@ -103,6 +103,30 @@ def test_wrong_mtu_stops_only_its_host(cluster, hosts, workspace, check_times, r
     assert len(marked_down(others[0])) == 1
 
 
+@pytest.mark.timed
+@pytest.mark.parametrize("fault", ["cable", "host"])
+def test_fault_of_the_public_network_alone_pauses_once(hosts, workspace, check_times, fault):
+    first, second, third = hosts
+    hosts.add_second_network()
+    network = ("--cluster-network", "10.77.2.0/24")
+    first.up("--mon-listen", first.address, "--osds", 1, *network)
+    for host in second, third:
+        host.join(first, *network)
+    first.wait_for_quorum(3)
+    first.wait_until_healthy()
+    for host in hosts:
+        first.nacre("rbd", "create", "--size", "64M", host.name)
+    loss, served = PacketLoss(workspace, hosts), list(hosts) if fault == "cable" else [first, second]
+    writers, start = start_writers(served, check_times), time.monotonic()
+    for near in [second] if fault == "cable" else served:
+        loss.start(near, third, 100)
+    wait_for_health(first, "cannot be reached from" if fault == "cable" else "OSD_DOWN")
+    check_pauses(writers, start, 7, check_times)
+    assert ["on the public network" in line for line in marked_down(first)] == [True] * (fault == "host")
+    loss.heal()
+    first.wait_until_healthy()
+
+
 def test_duplicate_address_causes_no_old_read(cluster, hosts):
     client, _, victim = cluster
     client.nacre("rbd", "create", "--size", "64M", "--image-shared", "shared")

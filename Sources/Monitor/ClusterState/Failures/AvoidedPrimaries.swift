@@ -34,8 +34,8 @@ struct AvoidedPrimaries {
         for domain in domains { needs[observer, default: [:]][domain] = now + Self.holdMilliseconds }
     }
 
-    /// The OSDs to avoid. They are whole domains. Clients add some only up to half of all domains, so that no client can
-    /// put all load on a few hosts.
+    /// The OSDs to avoid, as whole domains. No client may put all load on a few hosts. So clients get at most half of the
+    /// domains avoided, or two of three if the gateways at both ends of a cut need that.
     mutating func choose(_ links: LinkTable, _ map: OSDMap, _ domains: @autoclosure () -> FailureDomains, now: UInt64)
         -> Set<OSDID>
     {
@@ -62,8 +62,9 @@ struct AvoidedPrimaries {
             (need, [need.isSubset(of: avoided) ? 0 : 1, need.count] + need.map { Int($0.rawValue) }.sorted())
         }
         var chosen = domains.withUpOSD.intersection((needs[.peers] ?? [:]).keys)
+        let count = domains.withUpOSD.count, limit = count == 3 ? 2 : count / 2
         for (need, _) in ranked.sorted(by: { $0.1.lexicographicallyPrecedes($1.1) })
-        where 2 * chosen.union(need).count <= domains.withUpOSD.count {
+        where 2 * need.count <= count && chosen.union(need).count <= limit {
             chosen.formUnion(need)
         }
         return Set(map.osds.filter { $1.isUp && chosen.contains(domains[$0]) }.map(\.key))

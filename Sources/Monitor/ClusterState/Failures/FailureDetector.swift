@@ -49,7 +49,7 @@ package struct FailureDetector {
 
         /// False if the OSD has stopped reporting. A new leader has not heard all OSDs yet.
         func isRunning(_ osd: OSDID) -> Bool {
-            watch.links.lastHeard[osd] == nil || watch.links.isAlive(osd, since: 0, now: now)
+            watch.links.lastHeard[osd].map { now < $0 + watch.links.times.grace } ?? true
         }
 
         /// The faults between OSDs that are up, or booting.
@@ -162,6 +162,15 @@ package struct FailureDetector {
         return now >= entry.lastHeard + times.grace ? "it sent no report for \(times.grace) ms" : nil
     }
 
+    /// Heartbeats on a cluster network do not show that an OSD has lost the public one. Clients and the leader notice it.
+    private func publicNetworkLoss(of osd: OSDID, _ entry: LivenessRecord, _ context: Context) -> String? {
+        let links = context.watch.links
+        guard !context.map.sharesNetworkWithClients(osd), context.now >= entry.lastHeard + links.times.reconnect,
+            links.clientFaults.contains(where: { $0.osds[osd] != nil })
+        else { return nil }
+        return "neither the monitors nor clients reach it on the public network"
+    }
+
     /// The verdict on an incarnation; nil while it counts as alive. The OSD's silence towards the monitor counts only
     /// in `verdicts`, which runs on ticks, because only a tick detects that the monitor was paused.
     package mutating func verdict(on incarnation: OSDIncarnation, _ context: Context, admits: Filter) -> Verdict? {
@@ -189,7 +198,7 @@ package struct FailureDetector {
         _ admits: Filter
     ) -> String? {
         let (osd, map, links, now) = (incarnation.id, context.map, context.watch.links, context.now)
-        let silence = countsSilence ? silence(of: entry, context) : nil
+        let silence = countsSilence ? silence(of: entry, context) ?? publicNetworkLoss(of: osd, entry, context) : nil
         var faults = links.faults(to: osd, now: now).filter { map.isUp($0.link.from) }
         if map.incarnation(of: osd) != incarnation { faults = [] }
         if silence == nil, faults.isEmpty { return nil }
@@ -250,7 +259,7 @@ package struct FailureDetector {
         }
         let service = PGService(of: Set(cover.peers.keys), context.map, context.pgs, context.watch)
         let chosen = cover.best(keeping: Set(kept.map(\.key)), service)
-        if chosen.isEmpty {
+        if chosen.isEmpty || context.map.flags.contains(.noDown) {
             nextChoice = context.now + context.watch.links.times.deadHost / 2
             primaries.record(cover.endsToBridge(service).map { domains[$0] }, unreachableFrom: .peers, now: context.now)
         }

@@ -29,9 +29,9 @@ struct PGService {
             guard members.contains(where: osds.contains), let pool = map.pools[state.id.pool] else { continue }
             var sources = watch.completeMembers(of: state, among: state.pg.placement.members)
             let needed = pool.erasure?.dataShards ?? 1
-            // A PG that has not peered says nothing about its members. The one that came last has missed the most.
-            if !state.isServing, sources.count > needed, let last = sources.max(by: map.hasBootedEarlier) {
-                sources.removeAll { $0 == last }
+            // A PG that has not peered says nothing about its members.
+            if !state.isServing, sources.count > needed, let stale = map.mostOutdated(of: sources) {
+                sources.removeAll { $0 == stale }
             }
             if isAwaited { sources = state.waitingFor }
             pgs.append(
@@ -64,8 +64,11 @@ struct PGService {
 }
 
 extension OSDMap {
-    fileprivate func hasBootedEarlier(_ one: OSDID, than other: OSDID) -> Bool {
-        osds[one]?.upFrom ?? .none < osds[other]?.upFrom ?? .none
+    /// The OSD that booted last, unless another one was already down when that one went down.
+    fileprivate func mostOutdated(of members: [OSDID]) -> OSDID? {
+        let records = members.compactMap { id in osds[id].map { (id: id, down: $0.downAt, up: $0.upFrom) } }
+        guard let last = records.max(by: { $0.up < $1.up }) else { return nil }
+        return (records.filter { $0.down < last.down && last.down < $0.up }.min { $0.down < $1.down } ?? last).id
     }
 }
 

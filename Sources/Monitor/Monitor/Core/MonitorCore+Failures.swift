@@ -96,5 +96,19 @@ extension MonitorCore {
                 ? "hands its PGs to other primaries: some clients or peers cannot reach it" : "may be primary again"
             if record.isUp { logEvent("\(osd) \(text)", record.isAvoided ? .warning : .info, &draft) }
         }
+        draft.replaceAvoidedTemporaryPrimaries()
+    }
+}
+
+extension MapDraft {
+    /// Primary affinity does not apply to a `pg_temp`, and a primary that cannot peer never asks for another one.
+    fileprivate mutating func replaceAvoidedTemporaryPrimaries() {
+        var changes = PGExceptions()
+        for (pg, osds) in map.exceptions.temporary {
+            let up = osds.filter(map.isUp)
+            guard let next = up.first(where: { map.osds[$0]?.isAvoided == false }), next != up.first else { continue }
+            changes.temporary[pg] = [next] + osds.filter { $0 != next }
+        }
+        if !changes.isEmpty { set(changes) }
     }
 }

@@ -17,10 +17,10 @@ struct RejoinState {
     private var isStarting = false
 
     /// A new process finds its OSD down, perhaps for a fault that remains. So it tests its links too.
-    mutating func recordStart(of osd: OSDID, in map: OSDMap, now: UInt64) {
+    mutating func recordStart(of osd: OSDID, in map: OSDMap) {
         guard !isStarting, map.supports(.brokenLinks), let record = map.osds[osd], !record.isUp, record.downAt != .none
         else { return }
-        (peers, downSince, isStarting) = (map.futurePeers(of: osd), now, true)
+        (peers, isStarting) = (map.futurePeers(of: osd), true)
     }
 
     mutating func recordUp(now: UInt64) { (upSince, isStarting) = (now, false) }
@@ -35,22 +35,17 @@ struct RejoinState {
 
     /// `hasInactivePG` is true if a PG that this OSD has a copy of has too few members.
     func mayBoot(
-        _ osd: OSDID, in map: OSDMap, _ heartbeats: HeartbeatTable, _ times: FailureTimeouts, now: UInt64,
+        in map: OSDMap, _ heartbeats: HeartbeatTable, _ times: FailureTimeouts, now: UInt64,
         hasInactivePG: () -> Bool
     ) -> Bool {
         // Without peers, no other OSD can be stalled by this one.
         if heartbeats.peers.isEmpty { return true }
         guard now >= earliestBootTime else { return false }
-        if heartbeats.peers.values.allSatisfy({ $0.hasAnswered && now - $0.lastHeard < times.heartbeatTimeout }) {
-            return true
-        }
-        // The monitors decide, once they can be told which peers are silent.
-        guard now - downSince >= 2 * times.deadHost else { return false }
-        // A peer that has failed since may have been the only other witness of a PG.
-        let downAt = map.osds[osd]?.downAt ?? .none
-        return isStarting || hasInactivePG()
-            || map.supports(.brokenLinks)
-                && peers.contains { map.osds[$0].map { !$0.isUp && $0.downAt >= downAt } == true }
+        let silent = heartbeats.peers.values.filter { !$0.hasAnswered || now - $0.lastHeard >= times.heartbeatTimeout }
+        if silent.isEmpty { return true }
+        guard map.supports(.brokenLinks) else { return now - downSince >= 2 * times.deadHost && hasInactivePG() }
+        // The monitors decide, once they can be told of all silent peers.
+        return silent.allSatisfy { now - $0.lastHeard >= 2 * times.deadHost }
     }
 }
 
@@ -96,7 +91,7 @@ extension OSDCore {
     /// that are up must answer its heartbeats, unless a PG needs it.
     var isFitToBoot: Bool {
         guard !isSetAside, let map else { return false }
-        return rejoining.mayBoot(id, in: map, heartbeats, times, now: environment.nowMilliseconds) {
+        return rejoining.mayBoot(in: map, heartbeats, times, now: environment.nowMilliseconds) {
             hosted.current.contains { !$0.info.isEmpty && !$0.intervals.current.mayServe }
         }
     }

@@ -8,7 +8,7 @@ extension OSDCore {
     /// off from each other.
     func probeBeforeBoot() -> Bool {
         guard let map else { return false }
-        if !isServing { rejoining.recordStart(of: id, in: map, now: environment.nowMilliseconds) }
+        if !isServing { rejoining.recordStart(of: id, in: map) }
         let contacts = Rooms(map)?.bootContacts(of: id, in: map) ?? []
         setHeartbeatPeers(rejoining.peers.filter(map.isUp).union(contacts))
         return contacts.isEmpty || heartbeats.hears(contacts, now: environment.nowMilliseconds)
