@@ -101,6 +101,17 @@ public struct ByteReader: Sendable {
     public mutating func versioned<Value>(
         _ name: StaticString, supported: UInt8, _ body: (inout ByteReader, UInt8) throws(WireError) -> Value
     ) throws(WireError) -> Value {
+        let section = try beginSection(name, supported: supported)
+        let value = try body(&self, section.version)
+        endSection(section)
+        return value
+    }
+
+    /// An open section: its version, and where the bytes around it end.
+    @usableFromInline typealias Section = (version: UInt8, outerEnd: Int)
+
+    @inlinable @inline(__always)
+    mutating func beginSection(_ name: StaticString, supported: UInt8) throws(WireError) -> Section {
         let version = try readU8()
         let compatible = try readU8()
         let length = Int(try readU32())
@@ -110,9 +121,9 @@ public struct ByteReader: Sendable {
         guard length <= remaining else { throw .truncated(length, remaining) }
         let outer = end
         end = position + length
-        let value = try body(&self, version)
-        position = end
-        end = outer
-        return value
+        return (version, outer)
     }
+
+    @inlinable @inline(__always)
+    mutating func endSection(_ section: Section) { (position, end) = (end, section.outerEnd) }
 }

@@ -133,12 +133,26 @@ public struct ByteWriter: ~Copyable {
     /// skip fields that they do not know.
     @inlinable
     public mutating func versioned(_ version: UInt8, compatible: UInt8 = 1, _ body: (inout ByteWriter) -> Void) {
+        let section = beginSection(version, compatible: compatible)
+        body(&self)
+        endSection(section)
+    }
+
+    /// An open section: the position of its length, and the bytes in the runs before it.
+    @usableFromInline typealias Section = (position: Int, runBytes: Int)
+
+    @inlinable @inline(__always)
+    mutating func beginSection(_ version: UInt8, compatible: UInt8) -> Section {
         writeU8(version)
         writeU8(compatible)
-        let destination = count, before = runBytes
+        let section = (count, runBytes)
         writeU32(0)
-        body(&self)
-        patchU32(UInt32(count - destination - 4 + runBytes - before), at: destination)
+        return section
+    }
+
+    @inlinable @inline(__always)
+    mutating func endSection(_ section: Section) {
+        patchU32(UInt32(count - section.position - 4 + runBytes - section.runBytes), at: section.position)
     }
 
     /// Overwrites four bytes written before, for a length or checksum known only later.

@@ -13,7 +13,7 @@ extension Identifier {
 }
 
 /// An object storage daemon: a small number from 0, also its CRUSH device id.
-public struct OSDID: Identifier {
+public struct OSDID: Identifier, WireValue {
     public var rawValue: Int32
     @inlinable public init(rawValue: Int32) { self.rawValue = rawValue }
     /// `Dictionary` calls this.
@@ -24,13 +24,13 @@ public struct OSDID: Identifier {
 }
 
 /// A pool's ID. IDs are never reused.
-public struct PoolID: Identifier {
+public struct PoolID: Identifier, WireValue {
     public var rawValue: Int64
     @inlinable public init(rawValue: Int64) { self.rawValue = rawValue }
 }
 
 /// The version of a cluster map. 0 means "none yet"; the first map is 1.
-public struct Epoch: Identifier {
+public struct Epoch: Identifier, WireValue {
     public var rawValue: UInt32
     @inlinable public init(rawValue: UInt32) { self.rawValue = rawValue }
     /// Before any map.
@@ -43,7 +43,7 @@ public struct Epoch: Identifier {
 
 /// A snapshot's ID within its pool. IDs increase with time and are never reused; the head, the version being written,
 /// is larger than all of them.
-public struct SnapID: Identifier {
+public struct SnapID: Identifier, WireValue {
     public var rawValue: UInt64
     @inlinable public init(rawValue: UInt64) { self.rawValue = rawValue }
     /// Before any snapshot.
@@ -65,14 +65,14 @@ public struct SessionID: Identifier {
 }
 
 /// A number of bytes, for sizes that people set or see.
-public struct ByteCount: Identifier {
+public struct ByteCount: Identifier, WireValue {
     public var rawValue: UInt64
     @inlinable public init(rawValue: UInt64) { self.rawValue = rawValue }
     public static let zero = ByteCount(0)
 }
 
 /// A placement group: a shard of a pool.
-public struct PGID: Hashable, Comparable, Sendable, CustomStringConvertible {
+public struct PGID: Hashable, Comparable, Sendable, CustomStringConvertible, WireValue {
     public var pool: PoolID
     /// The PG's index in its pool, below pg_num.
     public var seed: UInt32
@@ -189,7 +189,7 @@ public struct ObjectName: Hashable, Comparable, Sendable, CustomStringConvertibl
 }
 
 /// 128 random bits that identify clusters, OSDs and incarnations of processes.
-public struct UniqueID: Hashable, Sendable, CustomStringConvertible {
+public struct UniqueID: Hashable, Sendable, CustomStringConvertible, WireValue {
     public var high: UInt64
     public var low: UInt64
 

@@ -1,6 +1,6 @@
 /// The version of an operation in a placement group: the epoch in which its primary ordered it, then a counter of the
 /// PG. Compared in that order, so an operation of a later interval is always newer.
-public struct Version: Hashable, Comparable, Sendable, CustomStringConvertible {
+public struct Version: Hashable, Comparable, Sendable, CustomStringConvertible, WireValue {
     public var epoch: Epoch
     public var counter: UInt64
 
