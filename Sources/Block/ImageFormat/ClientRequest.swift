@@ -31,13 +31,18 @@ package enum ClientRequest: Hashable, Sendable {
 }
 
 /// One session's reply to a `ClientRequest`: the clients that it has listed or dropped.
-package struct ServedClients: Hashable, Sendable {
-    package struct Client: Hashable, Sendable {
+package struct ServedClients: Hashable, Sendable, WireRecord {
+    package struct Client: Hashable, Sendable, WireRecord {
         package var name: String
         /// False if the client sees a new image size only after it reconnects.
         package var tracksSize: Bool
 
         package init(name: String, tracksSize: Bool) { (self.name, self.tracksSize) = (name, tracksSize) }
+
+        package init(fields: inout Fields<Self>) throws(WireError) {
+            name = try fields.next(\.name, atMost: OwnershipLimits.maxTextBytes)
+            tracksSize = try fields.next(\.tracksSize)
+        }
     }
 
     package let clients: [Client]
@@ -52,27 +57,10 @@ package struct ServedClients: Hashable, Sendable {
         (self.snapshot, self.isEnding) = (snapshot, isEnding)
     }
 
-    package init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("clients of an image", supported: 1) { r, _ throws(WireError) in
-            let clients = try r.readArray(atMost: OwnershipLimits.maxPeers) { r throws(WireError) in
-                Client(name: try r.readString(atMost: OwnershipLimits.maxTextBytes), tracksSize: try r.readBool())
-            }
-            let snap = SnapID(try r.readU64())
-            return ServedClients(clients, snapshot: snap == .head ? nil : snap, isEnding: try r.readBool())
-        }
-    }
-
-    package var encoded: Bytes {
-        .encoding { writer in
-            writer.versioned(1) { w in
-                w.writeArray(clients) { w, client in
-                    w.writeString(client.name)
-                    w.writeBool(client.tracksSize)
-                }
-                w.writeU64((snapshot ?? .head).rawValue)
-                w.writeBool(isEnding)
-            }
-        }
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("clients of an image")
+        let clients = try fields.next(\.clients, atMost: OwnershipLimits.maxPeers)
+        let snap = try fields.derived(SnapID.self) { $0.snapshot ?? .head }
+        self.init(clients, snapshot: snap == .head ? nil : snap, isEnding: try fields.next(\.isEnding))
     }
 }

@@ -1,7 +1,7 @@
 import Wire
 
 /// One connection of a block device. A device uses one connection at a time, and never returns to an earlier one.
-package struct DeviceConnection: Hashable, Sendable {
+package struct DeviceConnection: Hashable, Sendable, WireRecord {
     /// A random number that the device got when it was mapped.
     package var device: UInt64
     /// Each connection of the device has a higher number than those before it.
@@ -14,25 +14,15 @@ package struct DeviceConnection: Hashable, Sendable {
         other.map { $0.device == device && $0.number < number } ?? false
     }
 
-    package init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("connection of a device", supported: 1) { r, _ throws(WireError) in
-            DeviceConnection(device: try r.readU64(), number: try r.readU64())
-        }
-    }
-
-    package var encoded: Bytes {
-        .encoding { writer in
-            writer.versioned(1) { w in
-                w.writeU64(device)
-                w.writeU64(number)
-            }
-        }
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("connection of a device")
+        device = try fields.next(\.device)
+        number = try fields.next(\.number)
     }
 }
 
 /// The latest devices that have written to an image, the oldest first.
-package struct DeviceHistory: Hashable, Sendable {
+package struct DeviceHistory: Hashable, Sendable, WireRecord {
     private var devices: [UInt64] = []
 
     package init() {}
@@ -43,14 +33,8 @@ package struct DeviceHistory: Hashable, Sendable {
         if !contains(device) { devices = devices.suffix(OwnershipLimits.maxDevices - 1) + [device] }
     }
 
-    package init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        devices = try reader.versioned("devices of an image", supported: 1) { r, _ throws(WireError) in
-            try r.readArray(atMost: OwnershipLimits.maxDevices) { r throws(WireError) in try r.readU64() }
-        }
-    }
-
-    package var encoded: Bytes {
-        .encoding { writer in writer.versioned(1) { w in w.writeArray(devices) { $0.writeU64($1) } } }
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("devices of an image")
+        devices = try fields.next(\.devices, atMost: OwnershipLimits.maxDevices)
     }
 }

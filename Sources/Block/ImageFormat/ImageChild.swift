@@ -1,7 +1,7 @@
 import Wire
 
 /// A clone, as recorded in its parent's header.
-public struct ImageChild: Hashable, Sendable {
+public struct ImageChild: Hashable, Sendable, WireRecord {
     /// The clone's pool and namespace.
     public var pool: PoolID
     public var namespace: Name
@@ -13,23 +13,11 @@ public struct ImageChild: Hashable, Sendable {
         (self.pool, self.namespace, self.id, self.snap) = (pool, namespace, id, snap)
     }
 
-    package init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("child of an image", supported: 1) { r, _ throws(WireError) in
-            ImageChild(
-                pool: PoolID(try r.readI64()), namespace: try r.readName(atMost: FormatLimits.namespaceBytes),
-                id: try r.readString(atMost: 64), snap: SnapID(try r.readU64()))
-        }
-    }
-
-    package var encoded: Bytes {
-        .encoding { writer in
-            writer.versioned(1) { w in
-                w.writeI64(pool.rawValue)
-                w.writeName(namespace)
-                w.writeString(id)
-                w.writeU64(snap.rawValue)
-            }
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("child of an image")
+        pool = try fields.next(\.pool)
+        namespace = try fields.next(\.namespace, atMost: FormatLimits.namespaceBytes)
+        id = try fields.next(\.id, atMost: 64)
+        snap = try fields.next(\.snap)
     }
 }

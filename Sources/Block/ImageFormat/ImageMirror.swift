@@ -1,7 +1,7 @@
 import Wire
 
 /// An image's mirror record, which is stored in its header.
-package struct ImageMirror: Hashable, Sendable {
+package struct ImageMirror: Hashable, Sendable, WireRecord {
     package enum Role: UInt8, Sendable {
         /// Clients write to the image, and the other site copies it.
         case primary = 1
@@ -45,50 +45,38 @@ package struct ImageMirror: Hashable, Sendable {
     /// True if the image itself may contain a partly applied diff, so that only its snapshots can be read.
     package var isCopy: Bool { role == .secondary || role == .takingOver }
 
-    package init(decoding bytes: Bytes) throws(WireError) {
-        func time(_ r: inout ByteReader) throws(WireError) -> Timestamp {
-            Timestamp(seconds: try r.readU32(), nanoseconds: try r.readU32())
-        }
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("mirror of an image", supported: 1) { r, _ throws(WireError) in
-            let (id, number) = (try UniqueID(from: &r), try r.readU8())
-            guard let role = Role(rawValue: number) else { throw WireError("role \(number) in a mirror") }
-            var mirror = ImageMirror(globalID: id, role: role, term: try r.readU64())
-            mirror.witness = try r.readU64()
-            mirror.base = try r.readOptional { r throws(WireError) in
-                try r.readName(atMost: FormatLimits.snapshotNameBytes)
-            }
-            mirror.worker = try r.readU64()
-            switch try r.readU8() {
-            case 0: break
-            case 1: mirror.content = .equal(try r.readOptional(time))
-            case 2: mirror.content = .between(try r.readOptional(time), try time(&r))
-            case let other: throw WireError("content \(other) of a copy")
-            }
-            return mirror
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("mirror of an image")
+        globalID = try fields.next(\.globalID)
+        role = try fields.next(\.role) { "role \($0) in a mirror" }
+        term = try fields.next(\.term)
+        witness = try fields.next(\.witness)
+        base = try fields.next(\.base, atMost: FormatLimits.snapshotNameBytes)
+        worker = try fields.next(\.worker)
+        content = try fields.next(\.content)
+    }
+}
+
+extension ImageMirror.Content: WireValue {
+    package init(from reader: inout ByteReader) throws(WireError) {
+        switch try reader.readU8() {
+        case 0: self = .unknown
+        case 1: self = .equal(try Timestamp?(from: &reader))
+        case 2: self = .between(try Timestamp?(from: &reader), try Timestamp(from: &reader))
+        case let other: throw WireError("content \(other) of a copy")
         }
     }
 
-    package var encoded: Bytes {
-        .encoding { writer in
-            writer.versioned(1) { w in
-                globalID.encode(into: &w)
-                w.writeU8(role.rawValue)
-                w.writeU64(term)
-                w.writeU64(witness)
-                w.writeOptional(base) { $0.writeName($1) }
-                w.writeU64(worker)
-                switch content {
-                case .unknown: w.writeU8(0)
-                case .equal(let snapshot):
-                    w.writeU8(1)
-                    w.writeOptional(snapshot) { $0.writeRaw($1.encoded) }
-                case .between(let from, let to):
-                    w.writeU8(2)
-                    w.writeOptional(from) { $0.writeRaw($1.encoded) }
-                    w.writeRaw(to.encoded)
-                }
-            }
+    package func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .unknown: writer.writeU8(0)
+        case .equal(let snapshot):
+            writer.writeU8(1)
+            snapshot.encode(into: &writer)
+        case .between(let from, let to):
+            writer.writeU8(2)
+            from.encode(into: &writer)
+            to.encode(into: &writer)
         }
     }
 }

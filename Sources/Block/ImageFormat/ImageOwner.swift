@@ -1,7 +1,7 @@
 import Wire
 
 /// The writer of an image according to its header: the session that took it over last, or all hosts that share it.
-public struct ImageOwner: Hashable, Sendable {
+public struct ImageOwner: Hashable, Sendable, WireRecord {
     /// The client instance of the owning session; 0 if the image is shared.
     public var client: UInt64
     /// A readable description: the gateway, and the client that uses the image through it.
@@ -28,26 +28,12 @@ public struct ImageOwner: Hashable, Sendable {
     /// The name of the gateway's process, without the client's address.
     package var process: String { String(name.prefix { $0 != Self.separator }) }
 
-    package init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("owner of an image", supported: 1) { r, _ throws(WireError) in
-            var owner = ImageOwner(
-                client: try r.readU64(), name: try r.readString(atMost: OwnershipLimits.maxTextBytes),
-                seat: try r.readString(atMost: OwnershipLimits.maxTextBytes))
-            owner.leftAt = try r.readU64()
-            return owner
-        }
-    }
-
-    package var encoded: Bytes {
-        .encoding { writer in
-            writer.versioned(1) { w in
-                w.writeU64(client)
-                w.writeString(name)
-                w.writeString(seat)
-                w.writeU64(leftAt)
-            }
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("owner of an image")
+        client = try fields.next(\.client)
+        name = try fields.next(\.name, atMost: OwnershipLimits.maxTextBytes)
+        seat = try fields.next(\.seat, atMost: OwnershipLimits.maxTextBytes)
+        leftAt = try fields.next(\.leftAt)
     }
 }
 

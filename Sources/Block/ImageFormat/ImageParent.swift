@@ -3,7 +3,7 @@ import Wire
 
 /// The snapshot that an image was cloned from, and the range that the image inherits from it. Stored as in RBD's
 /// headers.
-public struct ImageParent: Hashable, Sendable {
+public struct ImageParent: Hashable, Sendable, WireRecord {
     /// The parent's pool and namespace.
     public var pool: PoolID
     public var namespace: Name
@@ -18,32 +18,17 @@ public struct ImageParent: Hashable, Sendable {
         (self.pool, self.namespace, self.id, self.snap, self.overlap) = (pool, namespace, id, snap, overlap)
     }
 
-    package init(from reader: inout ByteReader) throws(WireError) {
-        self = try reader.versioned("parent of an image", supported: 2) { r, version throws(WireError) in
-            let pool = PoolID(try r.readI64())
-            let namespace = version > 1 ? try r.readName(atMost: FormatLimits.namespaceBytes) : ""
-            let id = try r.readString(atMost: 64)
-            let snap = SnapID(try r.readU64())
-            let overlap =
-                version > 1 ? try r.readOptional { r throws(WireError) in try r.readU64() } ?? 0 : try r.readU64()
-            guard !id.isEmpty, snap > .none, snap <= .last, overlap <= FormatLimits.size.upperBound.rawValue else {
-                throw WireError("\(overlap) bytes of snapshot \(snap) of image '\(id)' cannot be a parent")
-            }
-            return ImageParent(pool: pool, namespace: namespace, id: id, snap: snap, overlap: ByteCount(overlap))
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        let version = try fields.versioned("parent of an image", supported: 2) { _ in .required(2) }
+        pool = try fields.next(\.pool)
+        namespace = version > 1 ? try fields.next(\.namespace, atMost: FormatLimits.namespaceBytes) : ""
+        id = try fields.next(\.id, atMost: 64)
+        snap = try fields.next(\.snap)
+        overlap = version > 1 ? try fields.derived(ByteCount?.self) { $0.overlap } ?? .zero : try fields.next(\.overlap)
+        try fields.require(
+            !id.isEmpty && snap > .none && snap <= .last && overlap <= FormatLimits.size.upperBound,
+            "\(overlap) bytes of snapshot \(snap) of image '\(id)' cannot be a parent")
     }
-
-    package func encode(into writer: inout ByteWriter) {
-        writer.versioned(2, compatible: 2) { w in
-            w.writeI64(pool.rawValue)
-            w.writeName(namespace)
-            w.writeString(id)
-            w.writeU64(snap.rawValue)
-            w.writeOptional(overlap.rawValue) { $0.writeU64($1) }
-        }
-    }
-
-    package var encoded: Bytes { .encoding { encode(into: &$0) } }
 
     /// True if both refer to the same snapshot, regardless of the overlap.
     package func isSame(as other: ImageParent) -> Bool {

@@ -1,7 +1,7 @@
 import Wire
 
 /// A snapshot of an image.
-public struct ImageSnapshot: Hashable, Sendable {
+public struct ImageSnapshot: Hashable, Sendable, WireRecord {
     /// The snapshot id, unique in the pool.
     public var id: SnapID
     public var name: Name
@@ -56,47 +56,23 @@ public struct ImageSnapshot: Hashable, Sendable {
         self.created = created
     }
 
-    package init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("snapshot of an image", supported: 2) { r, version throws(WireError) in
-            let id = SnapID(try r.readU64())
-            let name = try r.readName(atMost: FormatLimits.snapshotNameBytes)
-            let size = ByteCount(try r.readU64())
-            guard id > .none, id <= .last, size <= FormatLimits.size.upperBound else {
-                throw WireError("snapshot \(id) of \(size) bytes")
-            }
-            let created = Timestamp(seconds: try r.readU32(), nanoseconds: try r.readU32())
-            var snapshot = ImageSnapshot(id: id, name: name, size: size, created: created)
-            snapshot.isProtected = try r.readBool()
-            snapshot.isBeingRemoved = try r.readBool()
-            if version > 1 {
-                snapshot.parent = try r.readOptional { r throws(WireError) in try ImageParent(from: &r) }
-                snapshot.formerName = try r.readOptional { r throws(WireError) in
-                    try r.readName(atMost: FormatLimits.snapshotNameBytes)
-                }
-            }
-            return snapshot
-        }
-    }
-
     /// The snapshot's entry in the header.
-    package var encoded: Bytes {
+    public init(fields: inout Fields<Self>) throws(WireError) {
         // An entry without the new fields uses version 1, which earlier releases can read.
-        let version: UInt8 = parent == nil && formerName == nil ? 1 : 2
-        return .encoding { writer in
-            writer.versioned(version, compatible: version) { w in
-                w.writeU64(id.rawValue)
-                w.writeName(name)
-                w.writeU64(size.rawValue)
-                w.writeU32(created.seconds)
-                w.writeU32(created.nanoseconds)
-                w.writeBool(isProtected)
-                w.writeBool(isBeingRemoved)
-                guard version > 1 else { return }
-                w.writeOptional(parent) { $1.encode(into: &$0) }
-                w.writeOptional(formerName) { $0.writeName($1) }
-            }
+        let version = try fields.versioned("snapshot of an image", supported: 2) {
+            .required($0.parent == nil && $0.formerName == nil ? 1 : 2)
         }
+        let id = try fields.next(\.id)
+        let name = try fields.next(\.name, atMost: FormatLimits.snapshotNameBytes)
+        let size = try fields.next(\.size)
+        try fields.require(
+            id > .none && id <= .last && size <= FormatLimits.size.upperBound, "snapshot \(id) of \(size) bytes")
+        self.init(id: id, name: name, size: size, created: try fields.next(\.created))
+        isProtected = try fields.next(\.isProtected)
+        isBeingRemoved = try fields.next(\.isBeingRemoved)
+        guard version > 1 else { return }
+        parent = try fields.next(\.parent)
+        formerName = try fields.next(\.formerName, atMost: FormatLimits.snapshotNameBytes)
     }
 }
 

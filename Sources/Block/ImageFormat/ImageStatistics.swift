@@ -3,7 +3,7 @@ import Wire
 
 /// The operations on an image since it was opened. Each client that has it open counts its own, and reports them on
 /// request (`Images.statistics`). The OSDs count the operations of Ceph's clients (`ImageUse`).
-public struct ImageStatistics: Hashable, Sendable {
+public struct ImageStatistics: Hashable, Sendable, WireRecord {
     /// Successful requests of one kind.
     public struct Sum: Hashable, Sendable {
         public var requests: UInt64 = 0
@@ -46,37 +46,18 @@ public struct ImageStatistics: Hashable, Sendable {
 
     public init() {}
 
-    package init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("statistics of an image", supported: 1) { r, version throws(WireError) in
-            var statistics = ImageStatistics()
-            statistics.reads = try Sum(from: &r)
-            statistics.writes = try Sum(from: &r)
-            if version > 1 {
-                statistics.snapshot = try r.readOptional { r throws(WireError) in SnapID(try r.readU64()) }
-            }
-            return statistics
-        }
-    }
-
-    package var encoded: Bytes {
-        .encoding { writer in
-            writer.versioned(2) { w in
-                for sum in [reads, writes] {
-                    w.writeU64(sum.requests)
-                    w.writeU64(sum.bytes)
-                    w.writeU64(sum.nanoseconds)
-                }
-                w.writeOptional(snapshot) { $0.writeU64($1.rawValue) }
-            }
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        let version = try fields.versioned("statistics of an image") { _ in .skippable(2) }
+        reads = try fields.next(\.reads)
+        writes = try fields.next(\.writes)
+        if version > 1 { snapshot = try fields.next(\.snapshot) }
     }
 }
 
-extension ImageStatistics.Sum {
-    fileprivate init(from reader: inout ByteReader) throws(WireError) {
-        requests = try reader.readU64()
-        bytes = try reader.readU64()
-        nanoseconds = try reader.readU64()
+extension ImageStatistics.Sum: WireRecord {
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        requests = try fields.next(\.requests)
+        bytes = try fields.next(\.bytes)
+        nanoseconds = try fields.next(\.nanoseconds)
     }
 }

@@ -40,7 +40,7 @@ package struct ImageUse: Hashable, Sendable {
 
 /// An OSD's report on the images that Ceph clients use. Monitors forward it undecoded to clients, which know the image
 /// names.
-package struct ImageUseReport: Hashable, Sendable {
+package struct ImageUseReport: Hashable, Sendable, WireRecord {
     /// The reporting OSD.
     package var osd: OSDID
     /// The time of the report, in microseconds of the OSD's clock.
@@ -52,44 +52,26 @@ package struct ImageUseReport: Hashable, Sendable {
         (self.osd, self.time, self.uses) = (osd, time, uses)
     }
 
-    package init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("the use of images", supported: 1) { r, _ throws(WireError) in
-            let (osd, time) = (OSDID(try r.readI32()), try r.readU64())
-            let uses = try r.readArray(atMost: FormatLimits.imageUses) { r throws(WireError) in
-                try ImageUse(from: &r)
-            }
-            return ImageUseReport(uses, by: osd, at: time)
-        }
-    }
-
-    package var encoded: Bytes {
-        .encoding { writer in
-            writer.versioned(1) { w in
-                w.writeI32(osd.rawValue)
-                w.writeU64(time)
-                w.writeArray(uses) { $1.encode(into: &$0) }
-            }
-        }
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("the use of images")
+        osd = try fields.next(\.osd)
+        time = try fields.next(\.time)
+        uses = try fields.next(\.uses, atMost: FormatLimits.imageUses)
     }
 }
 
-extension ImageUse {
-    fileprivate init(from reader: inout ByteReader) throws(WireError) {
+extension ImageUse: WireRecord {
+    package init(fields: inout Fields<Self>) throws(WireError) {
         image = Image(
-            pool: PoolID(try reader.readI64()), namespace: try reader.readName(atMost: FormatLimits.namespaceBytes),
-            id: try reader.readString(atMost: FormatLimits.idBytes))
-        client = try reader.readU64()
-        statistics = try ImageStatistics(decoding: try reader.readBytes(atMost: FormatLimits.maxImageUseBytes))
-        slowest = try SlowRequest.decode(try reader.readBytes(atMost: FormatLimits.maxImageUseBytes))
-    }
-
-    fileprivate func encode(into writer: inout ByteWriter) {
-        writer.writeI64(image.pool.rawValue)
-        writer.writeName(image.namespace)
-        writer.writeString(image.id)
-        writer.writeU64(client)
-        writer.writeBytes(statistics.encoded)
-        writer.writeBytes(SlowRequest.encode(slowest))
+            pool: try fields.next(\.image.pool),
+            namespace: try fields.next(\.image.namespace, atMost: FormatLimits.namespaceBytes),
+            id: try fields.next(\.image.id, atMost: FormatLimits.idBytes))
+        client = try fields.next(\.client)
+        statistics = try fields.next(embedded: \.statistics, atMost: FormatLimits.maxImageUseBytes)
+        slowest = try fields.next(\.slowest) { reader throws(WireError) in
+            try SlowRequest.decode(try reader.readBytes(atMost: FormatLimits.maxImageUseBytes))
+        } write: { writer, requests in
+            writer.writeBytes(SlowRequest.encode(requests))
+        }
     }
 }

@@ -1,7 +1,7 @@
 import Wire
 
 /// The header's record of a client that has opened the image and not closed it.
-package struct OpenHandleRecord: Hashable, Sendable {
+package struct OpenHandleRecord: Hashable, Sendable, WireRecord {
     /// The client instance.
     package var client: UInt64
     /// True if the client may have sent writes. For a client that takes over before writing, this is false until it has
@@ -29,38 +29,27 @@ package struct OpenHandleRecord: Hashable, Sendable {
     /// only while it owns the image, unless the image has no `exclusive-lock`.
     package var isOfCeph: Bool { peers.first.map(CephClientName.matches) ?? false }
 
-    /// Earlier releases stored only the client, and wrote without a takeover.
-    package init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        client = try reader.readU64()
+    /// The client comes first, because the earliest releases store and read only that. They wrote without a takeover.
+    /// Later ones also read one peer.
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        client = try fields.next(\.client)
         (mayHaveWritten, peers) = (true, [])
-        guard reader.remaining > 0 else { return }
-        mayHaveWritten = try reader.readBool()
-        peers = [try reader.readString(atMost: OwnershipLimits.maxTextBytes)].filter { !$0.isEmpty }
-        guard reader.remaining > 0 else { return }
-        peers += try reader.readArray(atMost: OwnershipLimits.maxPeers) { r throws(WireError) in
-            try r.readString(atMost: OwnershipLimits.maxTextBytes)
-        }
-        guard reader.remaining > 0 else { return }
-        let number = try reader.readU64()
-        (attachment, mayReopen) = (number == 0 ? nil : number, try reader.readBool())
-        guard reader.remaining > 0 else { return }
-        sharedDevice = DeviceConnection(device: try reader.readU64(), number: try reader.readU64())
+        guard fields.continues() else { return }
+        mayHaveWritten = try fields.next(\.mayHaveWritten)
+        let first = try fields.derived(String.self, atMost: OwnershipLimits.maxTextBytes) { $0.peers.first ?? "" }
+        if !first.isEmpty { peers = [first] }
+        guard fields.continues() else { return }
+        peers += try fields.next(
+            \.otherPeers, atMost: OwnershipLimits.maxPeers, eachAtMost: OwnershipLimits.maxTextBytes)
+        guard fields.continues(if: { $0.attachment != nil || $0.mayReopen || $0.sharedDevice != nil }) else { return }
+        let number = try fields.derived(UInt64.self) { $0.attachment ?? 0 }
+        attachment = number == 0 ? nil : number
+        mayReopen = try fields.next(\.mayReopen)
+        guard fields.continues(if: { $0.sharedDevice != nil }) else { return }
+        sharedDevice = DeviceConnection(
+            device: try fields.next(present: \.sharedDevice?.device),
+            number: try fields.next(present: \.sharedDevice?.number))
     }
 
-    /// The client comes first, because the earliest releases read only that. Later ones also read one peer.
-    package var encoded: Bytes {
-        .encoding { writer in
-            writer.writeU64(client)
-            writer.writeBool(mayHaveWritten)
-            writer.writeString(peers.first ?? "")
-            writer.writeArray(peers.dropFirst()) { $0.writeString($1) }
-            guard attachment != nil || mayReopen || sharedDevice != nil else { return }
-            writer.writeU64(attachment ?? 0)
-            writer.writeBool(mayReopen)
-            guard let sharedDevice else { return }
-            writer.writeU64(sharedDevice.device)
-            writer.writeU64(sharedDevice.number)
-        }
-    }
+    private var otherPeers: [String] { Array(peers.dropFirst()) }
 }

@@ -2,7 +2,7 @@ import Protocol
 import Wire
 
 /// A slow request to an image, with its latency breakdown in microseconds.
-public struct SlowRequest: Hashable, Sendable {
+public struct SlowRequest: Hashable, Sendable, WireRecord {
     public enum Kind: UInt8, Sendable { case read, write, discard }
 
     public var kind: Kind
@@ -34,27 +34,19 @@ public struct SlowRequest: Hashable, Sendable {
             + [("waiting for \(osds.cause.text)", UInt64(osds.waited)), (disks, UInt64(osds.disks))]
     }
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        let kind = try reader.readU8()
-        guard let kind = Kind(rawValue: kind) else { throw WireError("kind \(kind) of a request") }
-        (self.kind, offset, length) = (kind, try reader.readU64(), try reader.readU64())
-        (isUnderWay, age, total) = (try reader.readBool(), try reader.readU64(), try reader.readU64())
-        (limits, gateway) = (try reader.readU64(), try reader.readU64())
-        (osds.waited, osds.disks) = (try reader.readU32(), try reader.readU32())
-        osds.cause = RequestTimes.Cause(rawValue: try reader.readU8()) ?? .nothing
-        osds.last = OSDID(try reader.readI32())
-    }
-
-    fileprivate func encode(into writer: inout ByteWriter) {
-        writer.writeU8(kind.rawValue)
-        writer.writeU64(offset)
-        writer.writeU64(length)
-        writer.writeBool(isUnderWay)
-        for value in [age, total, limits, gateway] { writer.writeU64(value) }
-        writer.writeU32(osds.waited)
-        writer.writeU32(osds.disks)
-        writer.writeU8(osds.cause.rawValue)
-        writer.writeI32(osds.last.rawValue)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        kind = try fields.next(\.kind) { "kind \($0) of a request" }
+        offset = try fields.next(\.offset)
+        length = try fields.next(\.length)
+        isUnderWay = try fields.next(\.isUnderWay)
+        age = try fields.next(\.age)
+        total = try fields.next(\.total)
+        limits = try fields.next(\.limits)
+        gateway = try fields.next(\.gateway)
+        osds.waited = try fields.next(\.osds.waited)
+        osds.disks = try fields.next(\.osds.disks)
+        osds.cause = RequestTimes.Cause(rawValue: try fields.next(\.osds.cause.rawValue)) ?? .nothing
+        osds.last = try fields.next(\.osds.last)
     }
 
     package init(_ kind: Kind, _ offset: UInt64, _ length: UInt64, total: UInt64) {
@@ -70,9 +62,7 @@ public struct SlowRequest: Hashable, Sendable {
     }
 
     package static func encode(_ requests: [SlowRequest]) -> Bytes {
-        .encoding { writer in
-            writer.versioned(1) { w in w.writeArray(requests) { $1.encode(into: &$0) } }
-        }
+        .encoding { $0.versioned(1, requests.encode) }
     }
 }
 

@@ -1,7 +1,7 @@
 import Wire
 
 /// A time in the format of RBD's headers.
-public struct Timestamp: Hashable, Sendable {
+public struct Timestamp: Hashable, Sendable, WireRecord {
     /// Seconds since 1970, UTC.
     public var seconds: UInt32
     public var nanoseconds: UInt32
@@ -11,11 +11,9 @@ public struct Timestamp: Hashable, Sendable {
         self.nanoseconds = nanoseconds
     }
 
-    package var encoded: Bytes {
-        .encoding {
-            $0.writeU32(seconds)
-            $0.writeU32(nanoseconds)
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        seconds = try fields.next(\.seconds)
+        nanoseconds = try fields.next(\.nanoseconds)
     }
 }
 

@@ -1,7 +1,7 @@
 import Wire
 
 /// An image's entry in the trash.
-public struct TrashEntry: Hashable, Sendable {
+public struct TrashEntry: Hashable, Sendable, WireRecord {
     /// The image's name before it was moved to the trash.
     public var name: Name
     /// When the image was moved to the trash.
@@ -32,34 +32,13 @@ public struct TrashEntry: Hashable, Sendable {
         self.keptUntil = keptUntil
     }
 
-    package init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("entry of the trash", supported: 2) { r, version throws(WireError) in
-            let source = try r.readU8()
-            let name = try r.readName(atMost: FormatLimits.nameBytes)
-            let deleted = Timestamp(seconds: try r.readU32(), nanoseconds: try r.readU32())
-            let until = Timestamp(seconds: try r.readU32(), nanoseconds: try r.readU32())
-            var entry = TrashEntry(name: name, deleted: deleted, keptUntil: until)
-            guard let state = State(rawValue: version > 1 ? try r.readU8() : 0) else {
-                throw WireError("an unknown state of an entry of the trash")
-            }
-            (entry.source, entry.state) = (source, state)
-            return entry
-        }
-    }
-
     /// The entry in RBD's format.
-    package var encoded: Bytes {
-        .encoding { writer in
-            writer.versioned(2) { w in
-                w.writeU8(source)
-                w.writeName(name)
-                for time in [deleted, keptUntil] {
-                    w.writeU32(time.seconds)
-                    w.writeU32(time.nanoseconds)
-                }
-                w.writeU8(state.rawValue)
-            }
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        let version = try fields.versioned("entry of the trash", supported: 2) { _ in .skippable(2) }
+        source = try fields.next(\.source)
+        name = try fields.next(\.name, atMost: FormatLimits.nameBytes)
+        deleted = try fields.next(\.deleted)
+        keptUntil = try fields.next(\.keptUntil)
+        if version > 1 { state = try fields.next(\.state) { _ in "an unknown state of an entry of the trash" } }
     }
 }

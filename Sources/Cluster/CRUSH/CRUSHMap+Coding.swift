@@ -3,7 +3,7 @@ import Wire
 /// The form of maps in messages and on disks: a versioned section that contains the compiled form of Ceph's tools.
 ///
 /// Version 2 replaced a format of Nacre's own, which could express less.
-extension CRUSHMap {
+extension CRUSHMap: WireValue {
     /// Decodes a map. Throws on anything that is not a valid map: see `init(compiled:)`.
     public init(from reader: inout ByteReader) throws(WireError) {
         self = try reader.versioned("CRUSH map", supported: 2) { r, version throws(WireError) in

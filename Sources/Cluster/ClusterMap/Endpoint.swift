@@ -2,7 +2,7 @@ import Glibc
 import Wire
 
 /// Where a daemon listens: a numeric IP address or host name, and a TCP port. Written `host:port`, IPv6 in brackets.
-public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
+public struct Endpoint: Hashable, Sendable, CustomStringConvertible, WireRecord {
     public var host: String
     public var port: UInt16
 
@@ -55,13 +55,8 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     /// True for the wildcard addresses: a daemon can listen there, but no client can connect to them.
     public var isEverywhere: Bool { host == "0.0.0.0" || host == "::" }
 
-    public init(from reader: inout ByteReader) throws(WireError) {
-        host = try reader.readString(atMost: 255)
-        port = try reader.readU16()
-    }
-
-    public func encode(into writer: inout ByteWriter) {
-        writer.writeString(host)
-        writer.writeU16(port)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        host = try fields.next(\.host, atMost: 255)
+        port = try fields.next(\.port)
     }
 }

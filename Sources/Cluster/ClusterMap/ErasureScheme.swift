@@ -1,7 +1,7 @@
 import Wire
 
 /// How an erasure-coded pool encodes its data: k data shards and m parity shards.
-package struct ErasureScheme: Hashable, Sendable {
+package struct ErasureScheme: Hashable, Sendable, WireRecord {
     /// k.
     package var dataShards: Int
     /// m.
@@ -34,16 +34,10 @@ package struct ErasureScheme: Hashable, Sendable {
             && positions <= Self.maxPositions
     }
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        self.init(
-            dataShards: Int(try reader.readU8()), parityShards: Int(try reader.readU8()),
-            profile: try reader.readName(atMost: MapLimits.name))
-        guard isValid else { throw WireError("k=\(dataShards) m=\(parityShards) is out of range") }
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        writer.writeU8(UInt8(dataShards))
-        writer.writeU8(UInt8(parityShards))
-        writer.writeName(profile)
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        dataShards = Int(try fields.derived(UInt8.self) { UInt8($0.dataShards) })
+        parityShards = Int(try fields.derived(UInt8.self) { UInt8($0.parityShards) })
+        profile = try fields.next(\.profile, atMost: MapLimits.name)
+        try fields.require(isValid, "k=\(dataShards) m=\(parityShards) is out of range")
     }
 }

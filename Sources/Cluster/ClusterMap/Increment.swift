@@ -20,7 +20,7 @@ extension OSDMap {
 
     /// What changes from one epoch to the next. Records are replaced whole, so an increment has the same result
     /// everywhere.
-    public struct Increment: Sendable {
+    public struct Increment: Sendable, WireRecord {
         /// The epoch that this increment creates.
         public var epoch: Epoch
         public var pools: [Pool] = []
@@ -68,36 +68,35 @@ extension OSDMap {
         /// Version 2 puts the exceptions of PGs before the checksum, version 3 puts the blocklist after them,
         /// version 4 appends the flags, and version 5 appends the monitors, for readers that know them. In version 6,
         /// each of these two is optional, and the blocked addresses follow.
-        public init(from reader: inout ByteReader) throws(WireError) {
-            self = try reader.versioned("map increment", supported: 6) { r, version throws(WireError) in
-                var increment = Increment(epoch: Epoch(try r.readU32()))
-                increment.pools = try r.readArray(atMost: MapLimits.pools) { r throws(WireError) in try Pool(from: &r) }
-                increment.removedPools = try r.readArray(atMost: MapLimits.pools) { r throws(WireError) in
-                    PoolID(try r.readI64())
-                }
-                increment.nextPool = try r.readOptional { r throws(WireError) in PoolID(try r.readI64()) }
-                let osds = try r.readArray(atMost: MapLimits.osds) { r throws(WireError) in
-                    (try OSDMap.decodeOSDID(from: &r), try OSDRecord(from: &r))
-                }
-                for (id, record) in osds { increment.osds[id] = record }
-                increment.removedOSDs = try r.readArray(atMost: MapLimits.osds) { r throws(WireError) in
-                    try OSDMap.decodeOSDID(from: &r)
-                }
-                increment.crush = try r.readOptional { r throws(WireError) in try CRUSHMap(from: &r) }
-                if version >= 2 { increment.exceptions = try PGExceptions(from: &r) }
-                if version >= 3 { increment.blocklist = try OSDMap.decodeBlocklist(from: &r) }
-                increment.resultChecksum = try r.readU32()
-                guard version < 6 else {
-                    increment.flags = try r.readOptional { r throws(WireError) in MapFlags(rawValue: try r.readU32()) }
-                    increment.monitors = try r.readOptional { r throws(WireError) in
-                        try MonitorRecord.decodeList(from: &r)
-                    }
-                    increment.blockedAddresses = try BlockedAddress.decodeTable(from: &r)
-                    return increment
-                }
-                if version >= 4 { increment.flags = MapFlags(rawValue: try r.readU32()) }
-                if version >= 5 { increment.monitors = try MonitorRecord.decodeList(from: &r) }
-                return increment
+        public init(fields: inout Fields<Self>) throws(WireError) {
+            let version = try fields.versioned("map increment", supported: 6) { $0.sectionVersion }
+            epoch = try fields.next(\.epoch)
+            pools = try fields.next(\.pools, atMost: MapLimits.pools)
+            removedPools = try fields.next(\.removedPools, atMost: MapLimits.pools)
+            nextPool = try fields.next(\.nextPool)
+            osds = try fields.next(\.osds) { reader throws(WireError) in
+                Dictionary(try OSDMap.decodeOSDs(from: &reader)) { $1 }
+            } write: { writer, osds in
+                osds.encode(into: &writer)
+            }
+            removedOSDs = try fields.next(\.removedOSDs) { reader throws(WireError) in
+                try reader.readArray(atMost: MapLimits.osds, OSDMap.decodeOSDID)
+            } write: { writer, ids in
+                ids.encode(into: &writer)
+            }
+            crush = try fields.next(\.crush)
+            if version >= 2 { exceptions = try fields.next(\.exceptions) }
+            if version >= 3 { blocklist = try fields.next(\.blocklist, atMost: MapLimits.blocklist) }
+            resultChecksum = try fields.next(\.resultChecksum)
+            if version >= 6 ? try fields.derived(Bool.self, { $0.flags != nil }) : version >= 4 {
+                flags = MapFlags(rawValue: try fields.next(present: \.flags?.rawValue))
+            }
+            if version >= 6 ? try fields.derived(Bool.self, { $0.monitors != nil }) : version >= 5 {
+                monitors = try fields.next(\.monitors, read: MonitorRecord.decodeList) { $1?.encode(into: &$0) }
+            }
+            guard version >= 6 else { return }
+            blockedAddresses = try fields.next(\.blockedAddresses, read: BlockedAddress.decodeTable) {
+                BlockedAddress.encode($1, into: &$0)
             }
         }
 
@@ -107,32 +106,11 @@ extension OSDMap {
             try reader.expectEnd()
         }
 
-        public func encode(into writer: inout ByteWriter) {
-            precondition(monitors == nil || flags != nil, "who reads the monitors has read flags")
-            let version: UInt8 = !blockedAddresses.isEmpty ? 6 : monitors != nil ? 5 : flags != nil ? 4 : 3
-            writer.versioned(version, compatible: version >= 6 ? 6 : 3) { w in
-                w.writeU32(epoch.rawValue)
-                w.writeArray(pools) { $1.encode(into: &$0) }
-                w.writeArray(removedPools) { $0.writeI64($1.rawValue) }
-                w.writeOptional(nextPool) { $0.writeI64($1.rawValue) }
-                w.writeArray(osds.sorted { $0.key < $1.key }) { w, osd in
-                    w.writeI32(osd.key.rawValue)
-                    osd.value.encode(into: &w)
-                }
-                w.writeArray(removedOSDs) { $0.writeI32($1.rawValue) }
-                w.writeOptional(crush) { $1.encode(into: &$0) }
-                exceptions.encode(into: &w)
-                OSDMap.encode(blocklist: blocklist, into: &w)
-                w.writeU32(resultChecksum)
-                if version >= 6 { w.writeBool(flags != nil) }
-                if let flags { w.writeU32(flags.rawValue) }
-                if version >= 6 { w.writeBool(monitors != nil) }
-                if let monitors { w.writeArray(monitors) { $1.encode(into: &$0) } }
-                if version >= 6 { BlockedAddress.encode(blockedAddresses, into: &w) }
-            }
+        private var sectionVersion: SectionVersion {
+            precondition(monitors == nil || flags != nil, "an increment with monitors has flags")
+            guard blockedAddresses.isEmpty else { return .required(6) }
+            return SectionVersion(monitors != nil ? 5 : flags != nil ? 4 : 3, compatible: 3)
         }
-
-        public var encoded: Bytes { Bytes.encoding { encode(into: &$0) } }
     }
 
     /// Why an increment cannot be applied. In both cases, the full map must be fetched.

@@ -2,7 +2,7 @@ import Wire
 
 /// An epoch, identified by its content: monitors that were restored from an older copy reuse epoch numbers for
 /// different maps.
-public struct KnownEpoch: Hashable, Sendable {
+public struct KnownEpoch: Hashable, Sendable, WireRecord {
     /// The epoch's number.
     public var epoch: Epoch
     /// The checksum of the epoch's map.
@@ -20,13 +20,8 @@ public struct KnownEpoch: Hashable, Sendable {
         self.init(epoch: map.epoch, checksum: map.checksum())
     }
 
-    public init(from reader: inout ByteReader) throws(WireError) {
-        epoch = Epoch(try reader.readU32())
-        checksum = try reader.readU32()
-    }
-
-    public func encode(into writer: inout ByteWriter) {
-        writer.writeU32(epoch.rawValue)
-        writer.writeU32(checksum)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        epoch = try fields.next(\.epoch)
+        checksum = try fields.next(\.checksum)
     }
 }

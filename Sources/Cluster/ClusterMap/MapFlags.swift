@@ -69,7 +69,7 @@ public struct MapFlags: OptionSet, Hashable, Sendable {
 }
 
 /// How much a pool may hold, and whether it has reached that.
-public struct PoolQuota: Hashable, Sendable {
+public struct PoolQuota: Hashable, Sendable, WireRecord {
     /// The maximum bytes in the pool's objects, not counting replicas; 0 for no limit.
     public var bytes: UInt64 = 0
     /// The maximum number of objects; 0 for no limit.
@@ -79,4 +79,10 @@ public struct PoolQuota: Hashable, Sendable {
 
     /// No limits.
     public init() {}
+
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        bytes = try fields.next(\.bytes)
+        objects = try fields.next(\.objects)
+        isReached = try fields.next(\.isReached)
+    }
 }

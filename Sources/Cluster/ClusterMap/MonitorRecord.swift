@@ -1,7 +1,7 @@
 import Wire
 
 /// A voting monitor, as the map announces it.
-public struct MonitorRecord: Hashable, Sendable {
+public struct MonitorRecord: Hashable, Sendable, WireRecord {
     /// The monitor's ID, which belongs to its disk: a monitor that has lost its disk returns under another ID. 0 means
     /// no monitor.
     public var number: UInt32
@@ -16,22 +16,14 @@ public struct MonitorRecord: Hashable, Sendable {
         self.endpoint = endpoint
     }
 
-    public init(from reader: inout ByteReader) throws(WireError) {
-        number = try reader.readU32()
-        name = try reader.readString(atMost: MapLimits.monitorName)
-        endpoint = try Endpoint(from: &reader)
-    }
-
-    public func encode(into writer: inout ByteWriter) {
-        writer.writeU32(number)
-        writer.writeString(name)
-        endpoint.encode(into: &writer)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        number = try fields.next(\.number)
+        name = try fields.next(\.name, atMost: MapLimits.monitorName)
+        endpoint = try fields.next(\.endpoint)
     }
 
     static func decodeList(from reader: inout ByteReader) throws(WireError) -> [MonitorRecord] {
-        let monitors = try reader.readArray(atMost: MapLimits.monitors) { r throws(WireError) in
-            try MonitorRecord(from: &r)
-        }
+        let monitors = try [MonitorRecord](from: &reader, atMost: MapLimits.monitors)
         guard isSound(monitors) else { throw WireError("the monitors of a map are not distinct") }
         return monitors
     }

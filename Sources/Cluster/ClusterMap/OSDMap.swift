@@ -66,9 +66,7 @@ public struct OSDMap: Sendable {
             let epoch = Epoch(try r.readU32())
             let nextPool = PoolID(try r.readI64())
             let pools = try r.readArray(atMost: MapLimits.pools) { r throws(WireError) in try Pool(from: &r) }
-            let osds = try r.readArray(atMost: MapLimits.osds) { r throws(WireError) in
-                (try Self.decodeOSDID(from: &r), try OSDRecord(from: &r))
-            }
+            let osds = try Self.decodeOSDs(from: &r)
             var map = OSDMap(cluster: cluster, crush: try CRUSHMap(from: &r))
             map.epoch = epoch
             map.nextPool = nextPool
@@ -80,7 +78,7 @@ public struct OSDMap: Sendable {
                 map.osds[id] = record
             }
             if version >= 2 { map.exceptions = try PGExceptions(from: &r) }
-            if version >= 3 { map.blocklist = try Self.decodeBlocklist(from: &r) }
+            if version >= 3 { map.blocklist = try .init(from: &r, atMost: MapLimits.blocklist) }
             if version >= 4 { map.flags = MapFlags(rawValue: try r.readU32()) }
             if version >= 5 { map.monitors = try MonitorRecord.decodeList(from: &r) }
             if version >= 6 { map.blockedAddresses = try BlockedAddress.decodeTable(from: &r) }
@@ -97,17 +95,9 @@ public struct OSDMap: Sendable {
         return id
     }
 
-    static func decodeBlocklist(from reader: inout ByteReader) throws(WireError) -> [UInt64: UInt64] {
-        let entries = try reader.readArray(atMost: MapLimits.blocklist) { r throws(WireError) in
-            (client: try r.readU64(), end: try r.readU64())
-        }
-        return Dictionary(entries.map { ($0.client, $0.end) }) { $1 }
-    }
-
-    static func encode(blocklist: [UInt64: UInt64], into writer: inout ByteWriter) {
-        writer.writeArray(blocklist.sorted { $0.key < $1.key }) { w, entry in
-            w.writeU64(entry.key)
-            w.writeU64(entry.value)
+    static func decodeOSDs(from reader: inout ByteReader) throws(WireError) -> [(OSDID, OSDRecord)] {
+        try reader.readArray(atMost: MapLimits.osds) { r throws(WireError) in
+            (try decodeOSDID(from: &r), try OSDRecord(from: &r))
         }
     }
 
@@ -125,7 +115,7 @@ public struct OSDMap: Sendable {
             osds.encode(into: &w)
             crush.encode(into: &w)
             exceptions.encode(into: &w)
-            Self.encode(blocklist: blocklist, into: &w)
+            blocklist.encode(into: &w)
             if version >= 4 { w.writeU32(flags.rawValue) }
             if version >= 5 { w.writeArray(monitors) { $1.encode(into: &$0) } }
             if version >= 6 { BlockedAddress.encode(blockedAddresses, into: &w) }
@@ -155,7 +145,7 @@ public struct OSDMap: Sendable {
         body.append(osds.checksum())
         body.append(crushSum.computeIfNeeded(crush) { $1.encode(into: &$0) })
         body.append(exceptions.checksum())
-        body.append(PartialChecksum(Bytes.encoding { Self.encode(blocklist: blocklist, into: &$0) }))
+        body.append(PartialChecksum(Bytes.encoding { blocklist.encode(into: &$0) }))
         if !blockedAddresses.isEmpty {
             body.append(PartialChecksum(Bytes.encoding { BlockedAddress.encode(blockedAddresses, into: &$0) }))
         }

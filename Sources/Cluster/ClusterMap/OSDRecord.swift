@@ -1,7 +1,7 @@
 import Wire
 
 /// The map's record of one OSD.
-public struct OSDRecord: Hashable, Sendable {
+public struct OSDRecord: Hashable, Sendable, WireValue {
     /// Distinguishes this OSD's disk from another that once had the same ID.
     public var uuid: UniqueID
     /// Distinguishes this run of the daemon from the previous one; set at boot.

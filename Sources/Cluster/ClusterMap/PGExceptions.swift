@@ -19,7 +19,7 @@ public struct UpmapItem: Hashable, Sendable, CustomStringConvertible {
 
 /// PGs whose OSDs are not, or not only, those that CRUSH chooses. Each kind of exception is a table by PG; `Placement`
 /// says when an entry is ignored.
-public struct PGExceptions: Hashable, Sendable {
+public struct PGExceptions: Hashable, Sendable, WireValue {
     /// `pg_upmap`: OSDs that replace CRUSH's whole choice.
     public var upmaps: [PGID: [OSDID]] = [:] { didSet { upmapsSum = CachedChecksum() } }
     /// `pg_upmap_items`: replacements of single OSDs in CRUSH's choice, applied in sequence.
@@ -71,7 +71,7 @@ public struct PGExceptions: Hashable, Sendable {
 
     // MARK: Encoding
 
-    init(from reader: inout ByteReader) throws(WireError) {
+    public init(from reader: inout ByteReader) throws(WireError) {
         func osd(_ r: inout ByteReader) throws(WireError) -> OSDID {
             let id = OSDID(try r.readI32())
             guard id == .none || OSDID.valid.contains(id.rawValue) else {
@@ -103,7 +103,7 @@ public struct PGExceptions: Hashable, Sendable {
         temporaryPrimaries = try table(&reader, osd)
     }
 
-    func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         Self.encode(&writer, upmaps)
         Self.encode(&writer, upmapItems)
         Self.encode(&writer, temporary)

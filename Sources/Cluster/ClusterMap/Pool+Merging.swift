@@ -8,7 +8,7 @@ import Wire
 /// joins the copies that it has.
 extension Pool {
     /// A smaller `pg_num` that was requested.
-    public struct Lowering: Hashable, Sendable {
+    public struct Lowering: Hashable, Sendable, WireRecord {
         /// The final `pg_num`.
         public var target: UInt32
         /// The next `pg_num`: the PGs from this number on, and their merge targets, are paused for the merge. Nil
@@ -17,6 +17,11 @@ extension Pool {
 
         /// A reduction of `pg_num` that has not begun.
         public init(target: UInt32) { self.target = target }
+
+        public init(fields: inout Fields<Self>) throws(WireError) {
+            target = try fields.next(\.target)
+            pending = try fields.next(\.pending)
+        }
     }
 
     /// The newest merge: what OSDs need to know to join copies, even years later.
@@ -78,38 +83,25 @@ extension Pool {
 
     // MARK: Encoding
 
-    mutating func readLowering(_ reader: inout ByteReader, _ version: UInt8) throws(WireError) {
-        lowering = try reader.readOptional { r throws(WireError) in
-            var lowering = Lowering(target: try r.readU32())
-            lowering.pending = try r.readOptional { r throws(WireError) in try r.readU32() }
-            return lowering
-        }
-        merge = try reader.readOptional { r throws(WireError) in
-            let epoch = Epoch(try r.readU32())
-            if version == 4 { _ = try r.readU32() }
-            let entries = try r.readArray(atMost: Int(MapLimits.pgsPerPool)) { r throws(WireError) in
-                (try r.readU32(), try Version(from: &r))
+    /// The part of the pool's list of fields that is about merges.
+    mutating func codeLowering(_ fields: inout Fields<Pool>, _ version: UInt8) throws(WireError) {
+        lowering = try fields.next(\.lowering)
+        merge = try fields.next(\.merge) { reader throws(WireError) in
+            try reader.readOptional { r throws(WireError) in
+                let epoch = try Epoch(from: &r)
+                if version == 4 { _ = try r.readU32() }
+                return Merge(epoch: epoch, versions: try .init(from: &r, atMost: Int(MapLimits.pgsPerPool)))
             }
-            return Merge(epoch: epoch, versions: Dictionary(entries, uniquingKeysWith: { $1 }))
-        }
-        if let lowering {
-            guard (1..<groupCount).contains(lowering.target),
-                (lowering.target..<groupCount).contains(lowering.pending ?? lowering.target)
-            else { throw WireError("pool \(id): the pg_num that is wanted is out of range") }
-        }
-    }
-
-    func encodeLowering(into writer: inout ByteWriter) {
-        writer.writeOptional(lowering) { w, lowering in
-            w.writeU32(lowering.target)
-            w.writeOptional(lowering.pending) { $0.writeU32($1) }
-        }
-        writer.writeOptional(merge) { w, merge in
-            w.writeU32(merge.epoch.rawValue)
-            w.writeArray(merge.versions.sorted { $0.key < $1.key }) { w, entry in
-                w.writeU32(entry.key)
-                entry.value.encode(into: &w)
+        } write: { writer, merge in
+            writer.writeOptional(merge) { w, merge in
+                merge.epoch.encode(into: &w)
+                merge.versions.encode(into: &w)
             }
         }
+        guard let lowering else { return }
+        try fields.require(
+            (1..<groupCount).contains(lowering.target)
+                && (lowering.target..<groupCount).contains(lowering.pending ?? lowering.target),
+            "pool \(id): the pg_num that is wanted is out of range")
     }
 }

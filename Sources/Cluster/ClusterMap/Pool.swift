@@ -2,7 +2,7 @@ import CRUSH
 import Wire
 
 /// A pool: a namespace of objects with its own replication.
-public struct Pool: Hashable, Sendable {
+public struct Pool: Hashable, Sendable, WireRecord {
     /// How a pool keeps its objects. The numbers are those of the kinds of CRUSH rules.
     public enum Kind: UInt8, Sendable {
         /// Complete copies: any OSD of a PG can take the place of any other.
@@ -131,83 +131,51 @@ public struct Pool: Hashable, Sendable {
     /// numbers were skipped; version 7 the quota; version 8 the erasure code, before an optional quota; version 9
     /// makes that code optional, and appends the compression. Without these, a pool is encoded as before, because
     /// increments contain the checksums of whole maps. Readers that do not know quotas ignore them.
-    public init(from reader: inout ByteReader) throws(WireError) {
-        self = try reader.versioned("pool", supported: 9) { r, version throws(WireError) in
-            var pool = Pool(
-                id: PoolID(try r.readI64()), name: try r.readName(atMost: MapLimits.name), size: try r.readU8(),
-                minSize: try r.readU8(), groupCount: try r.readU32(), rule: 0, created: .none)
-            pool.placementGroupCount = try r.readU32()
-            pool.rule = try r.readI32()
-            pool.created = Epoch(try r.readU32())
-            pool.application = try r.readString(atMost: MapLimits.name)
-            if version >= 2 {
-                let (kind, hash) = (try r.readU8(), try r.readU8())
-                guard let kind = Kind(rawValue: kind), let hash = ObjectHash(rawValue: hash) else {
-                    throw WireError("pool \(pool.id): kind \(kind) or object hash \(hash) is unknown")
-                }
-                (pool.kind, pool.objectHash) = (kind, hash)
-                pool.hashesPoolNumber = try r.readBool()
-                if version >= 3 {
-                    pool.snapshots = try r.readOptional { r throws(WireError) in try PoolSnapshots(from: &r) }
-                }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        let version = try fields.versioned("pool", supported: 9) { $0.sectionVersion }
+        id = try fields.next(\.id)
+        name = try fields.next(\.name, atMost: MapLimits.name)
+        size = try fields.next(\.size)
+        minSize = try fields.next(\.minSize)
+        groupCount = try fields.next(\.groupCount)
+        placementGroupCount = try fields.next(\.placementGroupCount)
+        rule = try fields.next(\.rule)
+        created = try fields.next(\.created)
+        application = try fields.next(\.application, atMost: MapLimits.name)
+        if version >= 2 {
+            let (kind, hash) = (try fields.next(\.kind.rawValue), try fields.next(\.objectHash.rawValue))
+            guard let kind = Kind(rawValue: kind), let hash = ObjectHash(rawValue: hash) else {
+                throw WireError("pool \(id): kind \(kind) or object hash \(hash) is unknown")
             }
-            guard (1...MapLimits.pgsPerPool).contains(pool.groupCount),
-                (1...pool.groupCount).contains(pool.placementGroupCount),
-                pool.minSize >= 1, pool.minSize <= pool.size
-            else { throw WireError("pool \(pool.id): size, min_size or pg_num out of range") }
-            if version >= 4 { try pool.readLowering(&r, version) }
-            if version >= 6 {
-                let skipped = try r.readU64()
-                pool.snapshots?.skipped = skipped
-            }
-            if version >= 9 ? try r.readBool() : version == 8 {
-                pool.erasure = try ErasureScheme(from: &r)
-                guard pool.kind == .erasure, pool.erasure?.positions == Int(pool.size) else {
-                    throw WireError("pool \(pool.id): its kind or size does not match its erasure code")
-                }
-            }
-            guard pool.size <= (pool.erasure == nil ? Int(MapLimits.poolSize) : ErasureScheme.maxPositions) else {
-                throw WireError("pool \(pool.id): size out of range")
-            }
-            if version >= 8 ? try r.readBool() : version == 7 {
-                var quota = PoolQuota()
-                (quota.bytes, quota.objects, quota.isReached) = (try r.readU64(), try r.readU64(), try r.readBool())
-                pool.quota = quota
-            }
-            if version >= 9 { pool.compression = try PoolCompression(from: &r) }
-            return pool
+            (self.kind, objectHash) = (kind, hash)
+            hashesPoolNumber = try fields.next(\.hashesPoolNumber)
         }
+        if version >= 3 { snapshots = try fields.next(\.snapshots) }
+        try fields.require(
+            (1...MapLimits.pgsPerPool).contains(groupCount) && (1...groupCount).contains(placementGroupCount)
+                && minSize >= 1 && minSize <= size, "pool \(id): size, min_size or pg_num out of range")
+        if version >= 4 { try codeLowering(&fields, version) }
+        if version >= 6 {
+            let skipped = try fields.derived(UInt64.self) { $0.snapshots?.skipped ?? 0 }
+            snapshots?.skipped = skipped
+        }
+        if version >= 9 { erasure = try fields.next(\.erasure) }
+        if version == 8 { erasure = try fields.next(present: \.erasure) }
+        try fields.require(
+            erasure == nil || kind == .erasure && erasure?.positions == Int(size),
+            "pool \(id): its kind or size does not match its erasure code")
+        try fields.require(
+            size <= (erasure == nil ? Int(MapLimits.poolSize) : ErasureScheme.maxPositions),
+            "pool \(id): size out of range")
+        if version >= 8 { quota = try fields.next(\.quota) }
+        if version == 7 { quota = try fields.next(present: \.quota) }
+        if version >= 9 { compression = try fields.next(\.compression) }
     }
 
-    public func encode(into writer: inout ByteWriter) {
+    private var sectionVersion: SectionVersion {
         let skipped = snapshots?.skipped ?? 0
-        let known: UInt8 = !compression.isDefault ? 9 : erasure != nil ? 8 : skipped > 0 ? 6 : 5
-        writer.versioned(quota == nil ? known : max(known, 7), compatible: known) { w in
-            w.writeI64(id.rawValue)
-            w.writeName(name)
-            w.writeU8(size)
-            w.writeU8(minSize)
-            w.writeU32(groupCount)
-            w.writeU32(placementGroupCount)
-            w.writeI32(rule)
-            w.writeU32(created.rawValue)
-            w.writeString(application)
-            w.writeU8(kind.rawValue)
-            w.writeU8(objectHash.rawValue)
-            w.writeBool(hashesPoolNumber)
-            w.writeOptional(snapshots) { $1.encode(into: &$0) }
-            encodeLowering(into: &w)
-            if known >= 6 || quota != nil { w.writeU64(skipped) }
-            if known >= 9 { w.writeBool(erasure != nil) }
-            erasure?.encode(into: &w)
-            if known >= 8 { w.writeBool(quota != nil) }
-            if let quota {
-                w.writeU64(quota.bytes)
-                w.writeU64(quota.objects)
-                w.writeBool(quota.isReached)
-            }
-            if known >= 9 { compression.encode(into: &w) }
-        }
+        let needed: UInt8 = !compression.isDefault ? 9 : erasure != nil ? 8 : skipped > 0 ? 6 : 5
+        return SectionVersion(quota == nil ? needed : max(needed, 7), compatible: needed)
     }
 }
 

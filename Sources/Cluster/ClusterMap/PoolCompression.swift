@@ -1,7 +1,7 @@
 import Wire
 
 /// The compression settings of a pool. The policy is kept while compression is off.
-package struct PoolCompression: Hashable, Sendable {
+package struct PoolCompression: Hashable, Sendable, WireValue {
     /// Ceph's modes. OSDs take no hints from clients, so `aggressive` and `force` act alike, and `passive` is missing.
     package enum Mode: UInt8, CaseIterable, Sendable {
         case none = 0
@@ -19,7 +19,7 @@ package struct PoolCompression: Hashable, Sendable {
     package var isOn: Bool { mode != .none }
     package var isDefault: Bool { self == PoolCompression() }
 
-    init(from reader: inout ByteReader) throws(WireError) {
+    package init(from reader: inout ByteReader) throws(WireError) {
         let (mode, algorithm, ratio) = (try reader.readU8(), try reader.readU8(), try reader.readU32())
         guard let mode = Mode(rawValue: mode), let algorithm = CompressionAlgorithm(rawValue: algorithm),
             CompressionPolicy.millionths.contains(ratio)
@@ -27,7 +27,7 @@ package struct PoolCompression: Hashable, Sendable {
         self.init(mode: mode, policy: CompressionPolicy(algorithm: algorithm, requiredMillionths: ratio))
     }
 
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.writeU8(mode.rawValue)
         writer.writeU8(policy.algorithm.rawValue)
         writer.writeU32(policy.requiredMillionths)

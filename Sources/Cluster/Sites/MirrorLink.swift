@@ -47,7 +47,7 @@ package struct MirrorLink: Hashable, Sendable {
 ///
 /// Both sites store the setting before the witness learns of it, and only a later generation replaces it. So a site
 /// always stores its fences at the same witness that the other site queries.
-package struct WitnessSetting: Hashable, Sendable {
+package struct WitnessSetting: Hashable, Sendable, WireRecord {
     package var generation: UInt64 = 0
     /// The ID under which the witness knows this pair of sites. Every new witness setting gets a new ID.
     package var enrolment = UniqueID(high: 0, low: 0)
@@ -60,15 +60,9 @@ package struct WitnessSetting: Hashable, Sendable {
         (self.generation, self.enrolment, self.token) = (generation, enrolment, token)
     }
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        generation = try reader.readU64()
-        enrolment = try UniqueID(from: &reader)
-        token = try reader.readOptional { r throws(WireError) in try SiteToken(from: &r) }
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        writer.writeU64(generation)
-        enrolment.encode(into: &writer)
-        writer.writeOptional(token) { $1.encode(into: &$0) }
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        generation = try fields.next(\.generation)
+        enrolment = try fields.next(\.enrolment)
+        token = try fields.next(\.token)
     }
 }

@@ -18,7 +18,7 @@ package struct SiteAddress: Hashable, Sendable {
 
 /// The address and credentials with which another cluster can mirror a pool of this cluster, or use this cluster as a
 /// witness.
-package struct SiteToken: Hashable, Sendable {
+package struct SiteToken: Hashable, Sendable, WireRecord {
     /// The name that people know the site by.
     package var name: String
     package var address: SiteAddress
@@ -39,7 +39,7 @@ package struct SiteToken: Hashable, Sendable {
     // MARK: Encoding
 
     /// One line of Base64.
-    package var text: String { Base64.encode(.encoding { encode(into: &$0) }) }
+    package var text: String { Base64.encode(encoded) }
 
     /// Parses `text`. White space does not count, because mail programs wrap long lines.
     package init?(text: String) {
@@ -49,41 +49,31 @@ package struct SiteToken: Hashable, Sendable {
         self = token
     }
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        self = try reader.versioned("token of a site", supported: 1) { r, _ throws(WireError) in
-            let name = try r.readString(atMost: SiteLimits.nameBytes)
-            let address = SiteAddress(
-                cluster: try UniqueID(from: &r),
-                monitors: try r.readArray(atMost: SiteLimits.monitors) { r throws(WireError) in try Endpoint(from: &r)
-                },
-                pool: try r.readOptional { r throws(WireError) in PoolID(try r.readI64()) }, key: try r.readKey())
-            return SiteToken(name: name, address: address, voteKey: try r.readKey())
-        }
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        writer.versioned(1) { w in
-            w.writeString(name)
-            address.cluster.encode(into: &w)
-            w.writeArray(address.monitors) { $1.encode(into: &$0) }
-            w.writeOptional(address.pool) { $0.writeI64($1.rawValue) }
-            for key in [address.key, voteKey] {
-                w.writeOptional(key) { w, key in
-                    w.writeString(key.name.text)
-                    w.writeString(key.secret?.text ?? "")
-                }
-            }
-        }
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("token of a site")
+        name = try fields.next(\.name, atMost: SiteLimits.nameBytes)
+        address = SiteAddress(
+            cluster: try fields.next(\.address.cluster),
+            monitors: try fields.next(\.address.monitors, atMost: SiteLimits.monitors),
+            pool: try fields.next(\.address.pool), key: try fields.key(\.address.key))
+        voteKey = try fields.key(\.voteKey)
     }
 }
 
-extension ByteReader {
-    fileprivate mutating func readKey() throws(WireError) -> Keyring.Entry? {
-        try readOptional { r throws(WireError) in
-            guard let name = EntityName(try r.readString(atMost: EntityName.limit)),
-                let secret = Secret(text: try r.readString(atMost: 256))
-            else { throw WireError("a key is damaged") }
-            return Keyring.Entry(name: name, secret: secret)
+extension Fields {
+    fileprivate mutating func key(_ path: KeyPath<Record, Keyring.Entry?>) throws(WireError) -> Keyring.Entry? {
+        try next(path) { reader throws(WireError) in
+            try reader.readOptional { r throws(WireError) in
+                guard let name = EntityName(try r.readString(atMost: EntityName.limit)),
+                    let secret = Secret(text: try r.readString(atMost: 256))
+                else { throw WireError("a key is damaged") }
+                return Keyring.Entry(name: name, secret: secret)
+            }
+        } write: { writer, key in
+            writer.writeOptional(key) { w, key in
+                w.writeString(key.name.text)
+                w.writeString(key.secret?.text ?? "")
+            }
         }
     }
 }

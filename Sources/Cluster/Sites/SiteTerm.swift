@@ -3,7 +3,7 @@ import Wire
 /// A period in which one site is the primary of an image. Its number rises whenever another site becomes the primary.
 ///
 /// A voter stores the term of each forced promotion as a fence, and refuses all earlier terms from then on.
-package struct SiteTerm: Hashable, Sendable {
+package struct SiteTerm: Hashable, Sendable, WireRecord {
     /// The global id of the image.
     package var image: UniqueID
     package var number: UInt64
@@ -27,23 +27,17 @@ package struct SiteTerm: Hashable, Sendable {
     }
 
     static func list(from reader: inout ByteReader) throws(WireError) -> [SiteTerm] {
-        try reader.readArray(atMost: SiteLimits.images) { r throws(WireError) in
-            SiteTerm(
-                image: try UniqueID(from: &r), number: try r.readU64(), site: try UniqueID(from: &r),
-                isFinal: try r.readBool())
-        }
+        try [SiteTerm](from: &reader, atMost: SiteLimits.images)
+    }
+
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        image = try fields.next(\.image)
+        number = try fields.next(\.number)
+        site = try fields.next(\.site)
+        isFinal = try fields.next(\.isFinal)
     }
 }
 
 extension [SiteTerm] {
-    var encoded: Bytes {
-        .encoding { writer in
-            writer.writeArray(self) { w, term in
-                term.image.encode(into: &w)
-                w.writeU64(term.number)
-                term.site.encode(into: &w)
-                w.writeBool(term.isFinal)
-            }
-        }
-    }
+    var encoded: Bytes { .encoding { encode(into: &$0) } }
 }

@@ -1,7 +1,7 @@
 import Wire
 
 /// The savings and the backlog of compression in one pool of one store. Shards count for their pool.
-public struct CompressionUsage: Hashable, Sendable {
+public struct CompressionUsage: Hashable, Sendable, WireRecord {
     /// The plain size of the compressed data. What snapshots share is counted once.
     public var plainBytes: UInt64
     /// The blocks that this data takes.
@@ -28,14 +28,11 @@ public struct CompressionUsage: Hashable, Sendable {
         delaysWrites = delaysWrites || other.delaysWrites
     }
 
-    package init(from reader: inout ByteReader) throws(WireError) {
-        self.init(
-            plainBytes: try reader.readU64(), storedBytes: try reader.readU64(), pendingBytes: try reader.readU64())
-        (isListing, delaysWrites) = (try reader.readBool(), try reader.readBool())
-    }
-
-    package func encode(into writer: inout ByteWriter) {
-        for value in [plainBytes, storedBytes, pendingBytes] { writer.writeU64(value) }
-        for flag in [isListing, delaysWrites] { writer.writeBool(flag) }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        plainBytes = try fields.next(\.plainBytes)
+        storedBytes = try fields.next(\.storedBytes)
+        pendingBytes = try fields.next(\.pendingBytes)
+        isListing = try fields.next(\.isListing)
+        delaysWrites = try fields.next(\.delaysWrites)
     }
 }

@@ -5,7 +5,7 @@ import Wire
 /// `hash` is a function of the name (the string hash of Ceph). It is stored because every lookup needs it. Equality and
 /// order are those of storage: pool, bit-reversed hash, name, snapshot. In that order the objects of a placement group
 /// are one range, and splitting a PG moves none of them.
-public struct ObjectID: Sendable {
+public struct ObjectID: Sendable, WireValue {
     public let pool: PoolID
     public let hash: UInt32
     public let name: ObjectName

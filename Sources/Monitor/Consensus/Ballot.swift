@@ -22,16 +22,11 @@ package struct Ballot: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var description: String { "\(round).\(member)" }
 }
 
-extension Ballot {
+extension Ballot: WireRecord {
     /// Reads a ballot. Rejects a round so high that no other ballot could follow.
-    package init(from reader: inout ByteReader) throws(WireError) {
-        round = try reader.readU64()
-        member = MemberID(try reader.readU32())
-        guard round <= ConsensusLimits.maxRound else { throw WireError("round \(round) is not valid for a ballot") }
-    }
-
-    package func encode(into writer: inout ByteWriter) {
-        writer.writeU64(round)
-        writer.writeU32(member.rawValue)
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        round = try fields.next(\.round)
+        member = try fields.next(\.member)
+        try fields.require(round <= ConsensusLimits.maxRound, "round \(round) is not valid for a ballot")
     }
 }

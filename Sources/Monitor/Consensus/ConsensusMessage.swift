@@ -163,54 +163,35 @@ extension ConsensusMessage {
     }
 }
 
-extension Stamp {
-    fileprivate init(from reader: inout ByteReader) throws(WireError) {
-        incarnation = try reader.readU64()
-        time = try reader.readU64()
-    }
-
-    fileprivate func encode(into writer: inout ByteWriter) {
-        writer.writeU64(incarnation)
-        writer.writeU64(time)
+extension Stamp: WireRecord {
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        incarnation = try fields.next(\.incarnation)
+        time = try fields.next(\.time)
     }
 }
 
-extension QuorumHeartbeat {
-    fileprivate init(from reader: inout ByteReader) throws(WireError) {
-        sent = try Stamp(from: &reader)
-        echo = try reader.readOptional { r throws(WireError) in try Stamp(from: &r) }
-        committed = try reader.readDecidedEpoch()
-        promised = try Ballot(from: &reader)
-        leads = try reader.readOptional { r throws(WireError) in try Ballot(from: &r) }
-        follows = try reader.readOptional { r throws(WireError) in try Ballot(from: &r) }
+extension QuorumHeartbeat: WireRecord {
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        sent = try fields.next(\.sent)
+        echo = try fields.next(\.echo)
+        committed = try fields.decidedEpoch(\.committed)
+        promised = try fields.next(\.promised)
+        leads = try fields.next(\.leads)
+        follows = try fields.next(\.follows)
         // An unused field: how long a follower may serve reads. No release allows that.
-        _ = try reader.readU32()
-        claim = try reader.readU8()
-        choice = try reader.readOptional { r throws(WireError) in MemberID(try r.readU32()) }
-        linkScores = try reader.readArray(atMost: ConsensusLimits.members + ConsensusLimits.nonMembers) {
-            r throws(WireError) in
-            LinkScore(member: MemberID(try r.readU32()), score: try r.readU16())
-        }
-        guard reader.remaining > 0 else { return }
-        watermark = try reader.readOptional { r throws(WireError) in try PromiseWatermark(from: &r) }
-        receiverWatermark = try reader.readOptional { r throws(WireError) in try PromiseWatermark(from: &r) }
+        _ = try fields.derived(UInt32.self) { _ in 0 }
+        claim = try fields.next(\.claim)
+        choice = try fields.next(\.choice)
+        linkScores = try fields.next(\.linkScores, atMost: ConsensusLimits.members + ConsensusLimits.nonMembers)
+        guard fields.continues() else { return }
+        watermark = try fields.next(\.watermark)
+        receiverWatermark = try fields.next(\.receiverWatermark)
     }
+}
 
-    fileprivate func encode(into writer: inout ByteWriter) {
-        sent.encode(into: &writer)
-        writer.writeOptional(echo) { $1.encode(into: &$0) }
-        writer.writeU32(committed.rawValue)
-        promised.encode(into: &writer)
-        writer.writeOptional(leads) { $1.encode(into: &$0) }
-        writer.writeOptional(follows) { $1.encode(into: &$0) }
-        writer.writeU32(0)
-        writer.writeU8(claim)
-        writer.writeOptional(choice) { $0.writeU32($1.rawValue) }
-        writer.writeArray(linkScores) { w, heard in
-            w.writeU32(heard.member.rawValue)
-            w.writeU16(heard.score)
-        }
-        writer.writeOptional(watermark) { $1.encode(into: &$0) }
-        writer.writeOptional(receiverWatermark) { $1.encode(into: &$0) }
+extension QuorumHeartbeat.LinkScore: WireRecord {
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        member = try fields.next(\.member)
+        score = try fields.next(\.score)
     }
 }

@@ -59,29 +59,18 @@ package struct ConsensusState: Hashable, Sendable {
     }
 }
 
-extension Entry {
-    package init(from reader: inout ByteReader) throws(WireError) {
-        members = try reader.readOptional { r throws(WireError) in try Members(from: &r) }
-        value = try reader.readBytes(atMost: ConsensusLimits.value)
-    }
-
-    package func encode(into writer: inout ByteWriter) {
-        writer.writeOptional(members) { $1.encode(into: &$0) }
-        writer.writeBytes(value)
+extension Entry: WireRecord {
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        members = try fields.next(\.members)
+        value = try fields.next(\.value, atMost: ConsensusLimits.value)
     }
 }
 
-extension Accepted {
-    package init(from reader: inout ByteReader) throws(WireError) {
-        ballot = try Ballot(from: &reader)
-        epoch = try reader.readDecidedEpoch()
-        entry = try Entry(from: &reader)
-    }
-
-    package func encode(into writer: inout ByteWriter) {
-        ballot.encode(into: &writer)
-        writer.writeU32(epoch.rawValue)
-        entry.encode(into: &writer)
+extension Accepted: WireRecord {
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        ballot = try fields.next(\.ballot)
+        epoch = try fields.decidedEpoch(\.epoch)
+        entry = try fields.next(\.entry)
     }
 }
 
@@ -91,5 +80,11 @@ extension ByteReader {
         let epoch = Epoch(try readU32())
         guard epoch.rawValue <= ConsensusLimits.maxEpoch else { throw WireError("epoch \(epoch) is not decided") }
         return epoch
+    }
+}
+
+extension Fields {
+    mutating func decidedEpoch(_ path: KeyPath<Record, Epoch>) throws(WireError) -> Epoch {
+        try next(path, read: { r throws(WireError) in try r.readDecidedEpoch() }, write: { $1.encode(into: &$0) })
     }
 }

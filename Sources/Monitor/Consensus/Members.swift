@@ -2,7 +2,7 @@ import Wire
 
 /// The ID of a current or future quorum member. It belongs to a disk: a member that has lost its promises and accepted
 /// entries returns under a new ID, which replaces the old one. 0 is not a valid ID.
-package struct MemberID: Identifier {
+package struct MemberID: Identifier, WireValue {
     package var rawValue: UInt32
     package init(rawValue: UInt32) { self.rawValue = rawValue }
 }
@@ -32,16 +32,12 @@ package struct Members: Hashable, Sendable {
     }
 }
 
-extension Members {
+extension Members: WireValue {
     package init(from reader: inout ByteReader) throws(WireError) {
-        let ids = try reader.readArray(atMost: ConsensusLimits.members) { r throws(WireError) in
-            MemberID(try r.readU32())
-        }
+        let ids = try [MemberID](from: &reader, atMost: ConsensusLimits.members)
         guard let members = Members(ids), members.ids == ids else { throw WireError("\(ids) are not a quorum") }
         self = members
     }
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.writeArray(ids) { $0.writeU32($1.rawValue) }
-    }
+    package func encode(into writer: inout ByteWriter) { ids.encode(into: &writer) }
 }

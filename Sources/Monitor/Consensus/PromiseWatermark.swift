@@ -21,15 +21,10 @@ package struct PromiseWatermark: Hashable, Sendable {
     }
 }
 
-extension PromiseWatermark {
-    package init(from reader: inout ByteReader) throws(WireError) {
-        promised = try Ballot(from: &reader)
-        accepted = try reader.readDecidedEpoch()
-    }
-
-    package func encode(into writer: inout ByteWriter) {
-        promised.encode(into: &writer)
-        writer.writeU32(accepted.rawValue)
+extension PromiseWatermark: WireRecord {
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        promised = try fields.next(\.promised)
+        accepted = try fields.decidedEpoch(\.accepted)
     }
 }
 

@@ -1,7 +1,7 @@
 import Wire
 
 /// A bucket's metadata. It is an attribute of the object `bucket.NAME`, which is also the first index shard.
-public struct BucketRecord: Hashable, Sendable {
+public struct BucketRecord: Hashable, Sendable, WireRecord {
     /// The attribute's name.
     public static let attribute: Name = "bucket"
 
@@ -27,34 +27,16 @@ public struct BucketRecord: Hashable, Sendable {
     /// The RADOS object that stores a bucket's record.
     public static func object(_ name: Name) -> ObjectName { ObjectName("bucket.\(name)") }
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("a bucket", supported: 2) { r, version throws(WireError) in
-            var record = BucketRecord(
-                id: try UniqueID(from: &r), owner: try r.readName(atMost: S3FormatLimits.text),
-                created: try r.readU64(), location: try r.readString(atMost: S3FormatLimits.text))
-            guard version >= 2 else { return record }
-            guard let versioning = Versioning(rawValue: try r.readU8()) else {
-                throw WireError("an unknown state of versioning")
-            }
-            (record.versioning, record.hasLock, record.changes) = (versioning, try r.readBool(), try r.readU64())
-            return record
-        }
-    }
-
-    public var encoded: Bytes {
-        .encoding { writer in
-            writer.writeRecord(isExtended: changes > 0) { writer in
-                id.encode(into: &writer)
-                writer.writeName(owner)
-                writer.writeU64(created)
-                writer.writeString(location)
-            } extension: { writer in
-                writer.writeU8(versioning.rawValue)
-                writer.writeBool(hasLock)
-                writer.writeU64(changes)
-            }
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        let version = try fields.versioned("a bucket", supported: 2) { .required($0.changes > 0 ? 2 : 1) }
+        id = try fields.next(\.id)
+        owner = try fields.next(\.owner, atMost: S3FormatLimits.text)
+        created = try fields.next(\.created)
+        location = try fields.next(\.location, atMost: S3FormatLimits.text)
+        guard version >= 2 else { return }
+        versioning = try fields.next(\.versioning) { _ in "an unknown state of versioning" }
+        hasLock = try fields.next(\.hasLock)
+        changes = try fields.next(\.changes)
     }
 }
 
@@ -67,7 +49,7 @@ public struct StorageQuota: Hashable, Sendable {
 }
 
 /// A user's record, stored as an xattr of the object `user.NAME`. That object's omap lists the user's buckets.
-public struct UserRecord: Hashable, Sendable {
+public struct UserRecord: Hashable, Sendable, WireRecord {
     /// The attribute's name.
     public static let attribute: Name = "user"
 
@@ -95,36 +77,18 @@ public struct UserRecord: Hashable, Sendable {
     /// The user name in a RADOS object's name.
     public static func name(_ object: ObjectName) -> Name? { Name(object.description).dropping(objectPrefix) }
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("a user", supported: 1) { r, _ throws(WireError) in
-            var record = UserRecord(
-                displayName: try r.readString(atMost: S3FormatLimits.text), created: try r.readU64(),
-                keys: try r.readArray(atMost: Self.keyLimit) { r throws(WireError) in
-                    try r.readString(atMost: S3FormatLimits.text)
-                })
-            record.quota = StorageQuota(
-                objects: try r.readOptional { r throws(WireError) in try r.readU64() },
-                bytes: try r.readOptional { r throws(WireError) in try r.readU64() })
-            return record
-        }
-    }
-
-    public var encoded: Bytes {
-        .encoding { writer in
-            writer.versioned(1) { writer in
-                writer.writeString(displayName)
-                writer.writeU64(created)
-                writer.writeArray(keys) { $0.writeString($1) }
-                writer.writeOptional(quota.objects) { $0.writeU64($1) }
-                writer.writeOptional(quota.bytes) { $0.writeU64($1) }
-            }
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("a user")
+        displayName = try fields.next(\.displayName, atMost: S3FormatLimits.text)
+        created = try fields.next(\.created)
+        keys = try fields.next(\.keys, atMost: Self.keyLimit, eachAtMost: S3FormatLimits.text)
+        quota.objects = try fields.next(\.quota.objects)
+        quota.bytes = try fields.next(\.quota.bytes)
     }
 }
 
 /// A bucket's entry in its owner's omap. The bucket's own object is authoritative.
-public struct OwnedBucket: Hashable, Sendable {
+public struct OwnedBucket: Hashable, Sendable, WireRecord {
     /// Milliseconds since 1970.
     public var created: UInt64
     /// False while the bucket is being created or removed. Only its own object then shows whether it exists.
@@ -132,22 +96,15 @@ public struct OwnedBucket: Hashable, Sendable {
 
     public init(created: UInt64, isSettled: Bool) { (self.created, self.isSettled) = (created, isSettled) }
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        (created, isSettled) = (try reader.readU64(), try reader.readBool())
-    }
-
-    public var encoded: Bytes {
-        .encoding(capacity: 9) { writer in
-            writer.writeU64(created)
-            writer.writeBool(isSettled)
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        created = try fields.next(\.created)
+        isSettled = try fields.next(\.isSettled)
     }
 }
 
 /// An access key's record: an omap entry in one of 256 objects. The secret is stored in plain text, because verifying
 /// signatures needs it.
-public struct KeyRecord: Hashable, Sendable, CustomStringConvertible {
+public struct KeyRecord: Hashable, Sendable, CustomStringConvertible, WireRecord {
     public var secret: String
     public var user: Name
 
@@ -167,23 +124,10 @@ public struct KeyRecord: Hashable, Sendable, CustomStringConvertible {
         return ObjectName("keys.\(suffix.count < 2 ? "0" : "")\(suffix)")
     }
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("an access key", supported: 2) { r, version throws(WireError) in
-            KeyRecord(
-                secret: try r.readString(atMost: S3FormatLimits.text),
-                user: try r.readName(atMost: S3FormatLimits.text), scope: version >= 2 ? try KeyScope(from: &r) : nil)
-        }
-    }
-
-    public var encoded: Bytes {
-        .encoding { writer in
-            writer.writeRecord(isExtended: scope != nil) { writer in
-                writer.writeString(secret)
-                writer.writeName(user)
-            } extension: { writer in
-                scope?.encode(into: &writer)
-            }
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        let version = try fields.versioned("an access key", supported: 2) { .required($0.scope == nil ? 1 : 2) }
+        secret = try fields.next(\.secret, atMost: S3FormatLimits.text)
+        user = try fields.next(\.user, atMost: S3FormatLimits.text)
+        if version >= 2 { scope = try fields.next(present: \.scope) }
     }
 }

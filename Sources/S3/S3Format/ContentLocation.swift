@@ -1,7 +1,7 @@
 import Wire
 
 /// The unique ID of stored content: the gateway instance that wrote it, and a number that this instance assigned.
-public struct BodyID: Hashable, Sendable {
+public struct BodyID: Hashable, Sendable, WireRecord {
     public var instance: UInt64
     public var number: UInt64
     /// The pool of the content; nil for `s3.data`. The records that hold an ID encode it separately.
@@ -11,14 +11,9 @@ public struct BodyID: Hashable, Sendable {
         (self.instance, self.number, self.pool) = (instance, number, pool)
     }
 
-    public init(from reader: inout ByteReader) throws(WireError) {
-        instance = try reader.readU64()
-        number = try reader.readU64()
-    }
-
-    public func encode(into writer: inout ByteWriter) {
-        writer.writeU64(instance)
-        writer.writeU64(number)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        instance = try fields.next(\.instance)
+        number = try fields.next(\.number)
     }
 
     /// The RADOS object that stores a piece of the content.
@@ -28,7 +23,7 @@ public struct BodyID: Hashable, Sendable {
 }
 
 /// Where the content of an object is.
-public enum ContentLocation: Hashable, Sendable {
+public enum ContentLocation: Hashable, Sendable, WireValue {
     /// Inline in the index shard's omap. An empty object has no content entry.
     case inline
     /// In RADOS objects of its own, split into pieces of 2^`order` bytes.

@@ -1,7 +1,7 @@
 import Wire
 
 /// Identifies an index shard of a bucket. The first shard is the bucket's own object and has the number 0.
-public struct IndexShardID: Identifier {
+public struct IndexShardID: Identifier, WireValue {
     public var rawValue: UInt64
     public init(rawValue: UInt64) { self.rawValue = rawValue }
     /// The only shard of a new bucket.
@@ -15,7 +15,7 @@ public struct IndexShardID: Identifier {
 
 /// The range of object names that an index shard holds, stored as its attribute. Every request to a shard checks it, so
 /// a gateway notices when its view of the bucket is stale.
-public struct IndexShardRange: Hashable, Sendable {
+public struct IndexShardRange: Hashable, Sendable, WireRecord {
     /// The attribute's name.
     public static let attribute: Name = "range"
 
@@ -33,7 +33,7 @@ public struct IndexShardRange: Hashable, Sendable {
     public var changes: UInt64 = 0
 
     /// A range of names that moves from one shard to another. Any gateway may finish the move: each step is idempotent.
-    public struct Move: Hashable, Sendable {
+    public struct Move: Hashable, Sendable, WireRecord {
         public var start: Bytes
         /// The destination shard, or the source if `isArriving`.
         public var other: IndexShardID
@@ -46,6 +46,14 @@ public struct IndexShardRange: Hashable, Sendable {
         public init(start: Bytes, other: IndexShardID, isArriving: Bool, otherChanges: UInt64 = 0) {
             (self.start, self.other, self.isArriving) = (start, other, isArriving)
             self.otherChanges = otherChanges
+        }
+
+        public init(fields: inout Fields<Self>) throws(WireError) {
+            start = try fields.next(\.start, atMost: S3FormatLimits.name)
+            other = try fields.next(\.other)
+            isArriving = try fields.next(\.isArriving)
+            // The range stores this count after its own fields.
+            otherChanges = 0
         }
     }
 
@@ -64,42 +72,16 @@ public struct IndexShardRange: Hashable, Sendable {
     /// Version 2 adds the change counts.
     private static let version: UInt8 = 2
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("a leaf's range", supported: Self.version) { r, version throws(WireError) in
-            var range = IndexShardRange(of: try UniqueID(from: &r))
-            range.start = try r.readBytes(atMost: S3FormatLimits.name)
-            range.end = try r.readOptional { r throws(WireError) in try r.readBytes(atMost: S3FormatLimits.name) }
-            range.next = try r.readOptional { r throws(WireError) in IndexShardID(try r.readU64()) }
-            range.moving = try r.readOptional { r throws(WireError) in
-                Move(
-                    start: try r.readBytes(atMost: S3FormatLimits.name), other: IndexShardID(try r.readU64()),
-                    isArriving: try r.readBool())
-            }
-            if version >= 2 {
-                range.changes = try r.readU64()
-                let others = try r.readU64()
-                range.moving?.otherChanges = others
-            }
-            return range
-        }
-    }
-
-    public var encoded: Bytes {
-        .encoding { writer in
-            writer.versioned(Self.version) { writer in
-                bucket.encode(into: &writer)
-                writer.writeBytes(start)
-                writer.writeOptional(end) { $0.writeBytes($1) }
-                writer.writeOptional(next) { $0.writeU64($1.rawValue) }
-                writer.writeOptional(moving) { writer, move in
-                    writer.writeBytes(move.start)
-                    writer.writeU64(move.other.rawValue)
-                    writer.writeBool(move.isArriving)
-                }
-                writer.writeU64(changes)
-                writer.writeU64(moving?.otherChanges ?? 0)
-            }
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        let version = try fields.versioned("a leaf's range", supported: Self.version) { _ in .skippable(Self.version) }
+        bucket = try fields.next(\.bucket)
+        start = try fields.next(\.start, atMost: S3FormatLimits.name)
+        end = try fields.next(\.end, atMost: S3FormatLimits.name)
+        next = try fields.next(\.next)
+        moving = try fields.next(\.moving)
+        guard version >= 2 else { return }
+        changes = try fields.next(\.changes)
+        let otherChanges = try fields.derived(UInt64.self) { $0.moving?.otherChanges ?? 0 }
+        moving?.otherChanges = otherChanges
     }
 }

@@ -59,7 +59,7 @@ public struct UploadEntry: Hashable, Sendable {
 /// - the errno of a `VersionRefusal`.
 ///
 /// The output is an `IndexShardOutcome`. A resent request has no output; the omap then shows the result.
-public struct IndexShardRequest: Hashable, Sendable {
+public struct IndexShardRequest: Hashable, Sendable, WireRecord {
     public static let className = "s3"
     public static let method = "apply"
     /// Removes a bucket with its last shard. Takes the bucket's ID. Fails with ENOTEMPTY while there are objects,
@@ -84,55 +84,32 @@ public struct IndexShardRequest: Hashable, Sendable {
         (self.bucket, self.now, self.changes) = (bucket, now, changes)
     }
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("a request to an index shard", supported: 1) { r, _ throws(WireError) in
-            IndexShardRequest(
-                bucket: try UniqueID(from: &r), now: try r.readU64(),
-                changes: try r.readArray(atMost: S3FormatLimits.changes) { r throws(WireError) in
-                    try IndexShardChange(from: &r)
-                })
-        }
-    }
-
-    public var encoded: Bytes {
-        .encoding(capacity: 512) { writer in
-            writer.versioned(1) { writer in
-                bucket.encode(into: &writer)
-                writer.writeU64(now)
-                writer.writeArray(changes) { $1.encode(into: &$0) }
-            }
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("a request to an index shard")
+        bucket = try fields.next(\.bucket)
+        now = try fields.next(\.now)
+        changes = try fields.next(\.changes, atMost: S3FormatLimits.changes)
     }
 }
 
 /// The output of `apply`: the shard's new totals, and the content that the caller should remove.
-public struct IndexShardOutcome: Hashable, Sendable {
+public struct IndexShardOutcome: Hashable, Sendable, WireRecord {
     public var sums: IndexShardUsage
     public var garbage: [Garbage]
 
     public init(_ sums: IndexShardUsage, _ garbage: [Garbage]) { (self.sums, self.garbage) = (sums, garbage) }
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("a leaf's answer", supported: 1) { r, _ throws(WireError) in
-            IndexShardOutcome(
-                try IndexShardUsage(decoding: try r.readBytes(atMost: 255)),
-                try r.readArray(atMost: 2 * S3FormatLimits.changes) { r throws(WireError) in
-                    try Garbage(KeyValue(try r.readBytes(atMost: 64), try r.readBytes(atMost: 64)))
-                })
-        }
-    }
-
-    public var encoded: Bytes {
-        .encoding { writer in
-            writer.versioned(1) { writer in
-                writer.writeBytes(sums.encoded)
-                writer.writeArray(garbage) { writer, garbage in
-                    let row = garbage.row
-                    writer.writeBytes(row.key)
-                    writer.writeBytes(row.value)
-                }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("a leaf's answer")
+        sums = try fields.next(embedded: \.sums, atMost: 255)
+        garbage = try fields.next(\.garbage) { reader throws(WireError) in
+            try reader.readArray(atMost: 2 * S3FormatLimits.changes) { r throws(WireError) in
+                try Garbage(KeyValue(try r.readBytes(atMost: 64), try r.readBytes(atMost: 64)))
+            }
+        } write: { writer, garbage in
+            writer.writeArray(garbage.map(\.row)) { w, row in
+                w.writeBytes(row.key)
+                w.writeBytes(row.value)
             }
         }
     }
@@ -140,7 +117,7 @@ public struct IndexShardOutcome: Hashable, Sendable {
 
 /// The input of the method `reshape`, which changes a shard's range as omap entries are added or removed. It fails with
 /// ECANCELED if the range is no longer `old`.
-public struct IndexShardReshape: Hashable, Sendable {
+public struct IndexShardReshape: Hashable, Sendable, WireRecord {
     public static let method = "reshape"
 
     public var old: IndexShardRange
@@ -154,37 +131,24 @@ public struct IndexShardReshape: Hashable, Sendable {
 
     public init(_ old: IndexShardRange, to new: IndexShardRange) { (self.old, self.new) = (old, new) }
 
-    /// The encoded input of the method.
-    public var input: Bytes {
-        .encoding { writer in
-            writer.versioned(2) { writer in
-                for part in [old.encoded, new.encoded, arriving.encoded, leaving.encoded] { writer.writeBytes(part) }
-            }
-        }
-    }
-
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("another range of an index shard", supported: 2) { r, version throws(WireError) in
-            func part(_ r: inout ByteReader) throws(WireError) -> Bytes { try r.readBytes(atMost: 8192) }
-            var change = IndexShardReshape(
-                try IndexShardRange(decoding: try part(&r)), to: try IndexShardRange(decoding: try part(&r)))
-            change.arriving = try IndexShardUsage(decoding: try part(&r))
-            change.leaving = try IndexShardUsage(decoding: try part(&r))
-            change.knowsVersions = version >= 2
-            return change
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        let version = try fields.versioned("another range of an index shard", supported: 2) { _ in .skippable(2) }
+        old = try fields.next(embedded: \.old, atMost: 8192)
+        new = try fields.next(embedded: \.new, atMost: 8192)
+        arriving = try fields.next(embedded: \.arriving, atMost: 8192)
+        leaving = try fields.next(embedded: \.leaving, atMost: 8192)
+        knowsVersions = version >= 2
     }
 }
 
-extension IndexShardChange {
+extension IndexShardChange: WireValue {
     private static func name(_ reader: inout ByteReader) throws(WireError) -> Bytes {
         let name = try reader.readBytes(atMost: S3FormatLimits.name)
         guard !name.isEmpty else { throw WireError("an object without a name") }
         return name
     }
 
-    init(from reader: inout ByteReader) throws(WireError) {
+    public init(from reader: inout ByteReader) throws(WireError) {
         switch try reader.readU8() {
         case 1:
             self = .put(
@@ -208,7 +172,7 @@ extension IndexShardChange {
         }
     }
 
-    func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         switch self {
         case .put(let name, let entry, let details, let content, let upload):
             writer.writeU8(1)

@@ -1,7 +1,7 @@
 import Wire
 
 /// The usage totals of an index shard, stored in its omap entry `sums`.
-public struct IndexShardUsage: Hashable, Sendable {
+public struct IndexShardUsage: Hashable, Sendable, WireRecord {
     /// The number of current objects, and the bytes of their content.
     public var objects: UInt64 = 0
     public var bytes: UInt64 = 0
@@ -19,26 +19,16 @@ public struct IndexShardUsage: Hashable, Sendable {
         if kind == .entry { (objects, bytes) = (1, entry.size) } else { (versions, versionBytes) = (1, entry.size) }
     }
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("a leaf's sums", supported: 2) { r, version throws(WireError) in
-            var sums = IndexShardUsage()
-            (sums.objects, sums.bytes, sums.rows) = (try r.readU64(), try r.readU64(), try r.readU64())
-            if version >= 2 { (sums.versions, sums.versionBytes) = (try r.readU64(), try r.readU64()) }
-            return sums
-        }
-    }
-
-    /// The encoded totals. If the shard has versions, a gateway without versioning support cannot decode its totals.
-    /// This keeps such a gateway from splitting or merging the shard.
-    public var encoded: Bytes {
-        .encoding(capacity: 48) { writer in
-            writer.writeRecord(isExtended: versions > 0) { writer in
-                for sum in [objects, bytes, rows] { writer.writeU64(sum) }
-            } extension: { writer in
-                for sum in [versions, versionBytes] { writer.writeU64(sum) }
-            }
-        }
+    /// If the shard has versions, a gateway without versioning support cannot decode its totals. This keeps such a
+    /// gateway from splitting or merging the shard.
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        let version = try fields.versioned("a leaf's sums", supported: 2) { .required($0.versions > 0 ? 2 : 1) }
+        objects = try fields.next(\.objects)
+        bytes = try fields.next(\.bytes)
+        rows = try fields.next(\.rows)
+        guard version >= 2 else { return }
+        versions = try fields.next(\.versions)
+        versionBytes = try fields.next(\.versionBytes)
     }
 
     public mutating func add(_ other: IndexShardUsage) { combine(other, &+) }

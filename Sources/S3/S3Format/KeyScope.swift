@@ -1,7 +1,7 @@
 import Wire
 
 /// The permissions of a restricted access key. Such a key cannot change the settings of a bucket.
-public struct KeyScope: Hashable, Sendable {
+public struct KeyScope: Hashable, Sendable, WireRecord {
     public enum Right: String, CaseIterable, Sendable {
         case read, list, write, delete
         case deleteVersions = "delete-versions"
@@ -20,18 +20,10 @@ public struct KeyScope: Hashable, Sendable {
     /// The names of the rights, in a fixed order.
     public var rightNames: [String] { Right.allCases.filter(rights.contains).map(\.rawValue) }
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        bucket = try reader.readOptional { r throws(WireError) in try r.readName(atMost: S3FormatLimits.bucketName) }
-        prefix = try reader.readName(atMost: S3FormatLimits.name)
-        let rightNames = try reader.readArray(atMost: S3FormatLimits.text) { r throws(WireError) in
-            try r.readString(atMost: S3FormatLimits.text)
-        }
-        rights = Set(rightNames.compactMap(Right.init))
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        writer.writeOptional(bucket) { $0.writeName($1) }
-        writer.writeName(prefix)
-        writer.writeArray(rightNames) { $0.writeString($1) }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        bucket = try fields.next(\.bucket, atMost: S3FormatLimits.bucketName)
+        prefix = try fields.next(\.prefix, atMost: S3FormatLimits.name)
+        let names = try fields.next(\.rightNames, atMost: S3FormatLimits.text, eachAtMost: S3FormatLimits.text)
+        rights = Set(names.compactMap(Right.init))
     }
 }

@@ -1,7 +1,7 @@
 import Wire
 
 /// The `lifecycle` row: how far a bucket's rules have been applied, so that another gateway can continue.
-public struct LifecycleProgress: Hashable, Sendable {
+public struct LifecycleProgress: Hashable, Sendable, WireRecord {
     /// When the pass began, in milliseconds since 1970.
     public var began: UInt64
     /// The bucket's count of changes at that time.
@@ -11,17 +11,9 @@ public struct LifecycleProgress: Hashable, Sendable {
 
     public init(began: UInt64, changes: UInt64) { (self.began, self.changes) = (began, changes) }
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        (began, changes) = (try reader.readU64(), try reader.readU64())
-        cursor = try reader.readOptional { r throws(WireError) in try r.readBytes(atMost: S3FormatLimits.name) }
-    }
-
-    public var encoded: Bytes {
-        .encoding { writer in
-            writer.writeU64(began)
-            writer.writeU64(changes)
-            writer.writeOptional(cursor) { $0.writeBytes($1) }
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        began = try fields.next(\.began)
+        changes = try fields.next(\.changes)
+        cursor = try fields.next(\.cursor, atMost: S3FormatLimits.name)
     }
 }

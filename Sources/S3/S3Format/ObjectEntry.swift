@@ -1,7 +1,7 @@
 import Wire
 
 /// An ETag: the content's MD5, or for a multipart object the MD5 of the parts' MD5s and the number of parts.
-public struct EntityTag: Hashable, Sendable, CustomStringConvertible {
+public struct EntityTag: Hashable, Sendable, CustomStringConvertible, WireValue {
     /// 16 bytes.
     public var digest: Bytes
     /// 0 unless the object is multipart.
@@ -24,14 +24,19 @@ public struct EntityTag: Hashable, Sendable, CustomStringConvertible {
 }
 
 /// The entry of an object's version in the bucket index. The version exists only if it has one.
-public struct ObjectEntry: Hashable, Sendable {
+public struct ObjectEntry: Hashable, Sendable, WireRecord {
     /// The combined size and ETag of a static large object's segments. The entry's own size and ETag are those of the
     /// manifest.
-    public struct Joined: Hashable, Sendable {
+    public struct Joined: Hashable, Sendable, WireRecord {
         public var size: UInt64
         public var tag: EntityTag
 
         public init(size: UInt64, tag: EntityTag) { (self.size, self.tag) = (size, tag) }
+
+        public init(fields: inout Fields<Self>) throws(WireError) {
+            size = try fields.next(\.size)
+            tag = try fields.next(\.tag)
+        }
     }
 
     /// Milliseconds since 1970.
@@ -86,48 +91,21 @@ public struct ObjectEntry: Hashable, Sendable {
         ownStamp != nil || isMarker || isEncrypted || !lock.isEmpty || revision > 0 || expires != nil || joined != nil
     }
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("an object's entry", supported: 2) { r, version throws(WireError) in
-            let (modified, size) = (try r.readU64(), try r.readU64())
-            let tag = try EntityTag(from: &r)
-            var entry = ObjectEntry(modified: modified, size: size, tag: tag, location: try ContentLocation(from: &r))
-            entry.detailBytes = try r.readU32()
-            guard version >= 2 else { return entry }
-            entry.ownStamp = try r.readOptional { r throws(WireError) in try r.readU64() }
-            (entry.isNumbered, entry.isMarker) = (try r.readBool(), try r.readBool())
-            entry.isEncrypted = try r.readBool()
-            entry.lock = try ObjectLock(from: &r)
-            entry.revision = try r.readU32()
-            entry.expires = try r.readOptional { r throws(WireError) in try r.readU64() }
-            entry.joined = try r.readOptional { r throws(WireError) in
-                Joined(size: try r.readU64(), tag: try EntityTag(from: &r))
-            }
-            return entry
-        }
-    }
-
-    public var encoded: Bytes {
-        .encoding(capacity: 112) { writer in
-            writer.writeRecord(isExtended: isExtended) { writer in
-                writer.writeU64(modified)
-                writer.writeU64(size)
-                tag.encode(into: &writer)
-                location.encode(into: &writer)
-                writer.writeU32(detailBytes)
-            } extension: { writer in
-                writer.writeOptional(ownStamp) { $0.writeU64($1) }
-                writer.writeBool(isNumbered)
-                writer.writeBool(isMarker)
-                writer.writeBool(isEncrypted)
-                lock.encode(into: &writer)
-                writer.writeU32(revision)
-                writer.writeOptional(expires) { $0.writeU64($1) }
-                writer.writeOptional(joined) { writer, joined in
-                    writer.writeU64(joined.size)
-                    joined.tag.encode(into: &writer)
-                }
-            }
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        let version = try fields.versioned("an object's entry", supported: 2) { .required($0.isExtended ? 2 : 1) }
+        modified = try fields.next(\.modified)
+        size = try fields.next(\.size)
+        tag = try fields.next(\.tag)
+        location = try fields.next(\.location)
+        detailBytes = try fields.next(\.detailBytes)
+        guard version >= 2 else { return }
+        ownStamp = try fields.next(\.ownStamp)
+        isNumbered = try fields.next(\.isNumbered)
+        isMarker = try fields.next(\.isMarker)
+        isEncrypted = try fields.next(\.isEncrypted)
+        lock = try fields.next(\.lock)
+        revision = try fields.next(\.revision)
+        expires = try fields.next(\.expires)
+        joined = try fields.next(\.joined)
     }
 }

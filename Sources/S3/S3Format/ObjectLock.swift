@@ -1,7 +1,7 @@
 import Wire
 
 /// The period in which a version cannot be removed.
-public struct Retention: Hashable, Sendable {
+public struct Retention: Hashable, Sendable, WireRecord {
     public enum Mode: String, Sendable {
         /// A caller with the bypass permission can shorten or ignore the retention.
         case governance = "GOVERNANCE"
@@ -15,13 +15,9 @@ public struct Retention: Hashable, Sendable {
 
     public init(_ mode: Mode, until: UInt64) { (self.mode, self.until) = (mode, until) }
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        self.init(try reader.readBool() ? .compliance : .governance, until: try reader.readU64())
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        writer.writeBool(mode == .compliance)
-        writer.writeU64(until)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        mode = try fields.derived(Bool.self) { $0.mode == .compliance } ? .compliance : .governance
+        until = try fields.next(\.until)
     }
 }
 
@@ -37,7 +33,7 @@ public struct LockAuthority: Hashable, Sendable {
 }
 
 /// What protects a version against removal.
-public struct ObjectLock: Hashable, Sendable {
+public struct ObjectLock: Hashable, Sendable, WireRecord {
     public var retention: Retention?
     /// Whether the version is under a legal hold.
     public var isHeld = false
@@ -55,13 +51,8 @@ public struct ObjectLock: Hashable, Sendable {
         return retention.mode == .governance && authority.bypassesGovernance
     }
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        retention = try reader.readOptional { r throws(WireError) in try Retention(from: &r) }
-        isHeld = try reader.readBool()
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        writer.writeOptional(retention) { $1.encode(into: &$0) }
-        writer.writeBool(isHeld)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        retention = try fields.next(\.retention)
+        isHeld = try fields.next(\.isHeld)
     }
 }

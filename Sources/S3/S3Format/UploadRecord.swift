@@ -10,7 +10,7 @@ import Wire
 /// | `g`… | parts that were replaced, see `Garbage` |
 ///
 /// It is kept as long as the S3 object that was made from it.
-public struct UploadRecord: Hashable, Sendable {
+public struct UploadRecord: Hashable, Sendable, WireRecord {
     /// The names of this attribute, and of the one that marks the upload as closed to new parts.
     public static let attribute: Name = "upload"
     public static let closed: Name = "closed"
@@ -38,38 +38,20 @@ public struct UploadRecord: Hashable, Sendable {
         ObjectName(objectPrefix + String(number, radix: 16))
     }
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("an upload", supported: 2) { r, version throws(WireError) in
-            let (bucket, key) = (try UniqueID(from: &r), try r.readName(atMost: S3FormatLimits.name))
-            let began = try r.readU64()
-            let details = try ObjectDetails(decoding: try r.readBytes(atMost: S3FormatLimits.details))
-            var record = UploadRecord(bucket: bucket, key: key, startTime: began, details: details)
-            record.checksum = try r.readString(atMost: S3FormatLimits.text)
-            record.checksumIsOfWhole = try r.readBool()
-            if version >= 2 { record.lock = try ObjectLock(from: &r) }
-            return record
-        }
-    }
-
-    public var encoded: Bytes {
-        .encoding { writer in
-            writer.writeRecord(isExtended: !lock.isEmpty) { writer in
-                bucket.encode(into: &writer)
-                writer.writeName(key)
-                writer.writeU64(startTime)
-                writer.writeBytes(details.encoded)
-                writer.writeString(checksum)
-                writer.writeBool(checksumIsOfWhole)
-            } extension: { writer in
-                lock.encode(into: &writer)
-            }
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        let version = try fields.versioned("an upload", supported: 2) { .required($0.lock.isEmpty ? 1 : 2) }
+        bucket = try fields.next(\.bucket)
+        key = try fields.next(\.key, atMost: S3FormatLimits.name)
+        startTime = try fields.next(\.startTime)
+        details = try fields.next(embedded: \.details, atMost: S3FormatLimits.details)
+        checksum = try fields.next(\.checksum, atMost: S3FormatLimits.text)
+        checksumIsOfWhole = try fields.next(\.checksumIsOfWhole)
+        if version >= 2 { lock = try fields.next(\.lock) }
     }
 }
 
 /// A part of an upload.
-public struct PartRecord: Hashable, Sendable {
+public struct PartRecord: Hashable, Sendable, WireRecord {
     /// The MD5.
     public var digest: Bytes
     public var size: UInt64
@@ -103,31 +85,20 @@ public struct PartRecord: Hashable, Sendable {
         return try reader.readU16().byteSwapped
     }
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("a part of an upload", supported: 1) { r, _ throws(WireError) in
-            PartRecord(
-                digest: try r.readRaw(16).compacted(), size: try r.readU64(), location: try ContentLocation(from: &r),
-                modified: try r.readU64(), checksum: try r.readString(atMost: S3FormatLimits.text))
-        }
-    }
-
-    public var encoded: Bytes {
-        .encoding(capacity: 96) { writer in
-            writer.versioned(1) { writer in
-                writer.writeRaw(digest)
-                writer.writeU64(size)
-                location.encode(into: &writer)
-                writer.writeU64(modified)
-                writer.writeString(checksum)
-            }
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("a part of an upload")
+        digest = try fields.next(
+            \.digest, read: { r throws(WireError) in try r.readRaw(16).compacted() }, write: { $0.writeRaw($1) })
+        size = try fields.next(\.size)
+        location = try fields.next(\.location)
+        modified = try fields.next(\.modified)
+        checksum = try fields.next(\.checksum, atMost: S3FormatLimits.text)
     }
 }
 
 /// The parts that an object consists of, in order.
-public struct Manifest: Hashable, Sendable {
-    public struct Part: Hashable, Sendable {
+public struct Manifest: Hashable, Sendable, WireRecord {
+    public struct Part: Hashable, Sendable, WireRecord {
         public var number: UInt16
         public var size: UInt64
         public var body: BodyID
@@ -138,6 +109,14 @@ public struct Manifest: Hashable, Sendable {
         public init(number: UInt16, size: UInt64, body: BodyID, order: UInt8, checksum: String) {
             (self.number, self.size, self.body, self.order) = (number, size, body, order)
             self.checksum = checksum
+        }
+
+        public init(fields: inout Fields<Self>) throws(WireError) {
+            number = try fields.next(\.number)
+            size = try fields.next(\.size)
+            body = try fields.next(\.body)
+            order = try fields.next(\.order)
+            checksum = try fields.next(\.checksum, atMost: S3FormatLimits.text)
         }
     }
 
@@ -159,34 +138,13 @@ public struct Manifest: Hashable, Sendable {
         }
     }
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        parts = try reader.versioned("a list of parts", supported: 2) { r, version throws(WireError) in
-            var parts = try r.readArray(atMost: Self.partLimit) { r throws(WireError) in
-                Part(
-                    number: try r.readU16(), size: try r.readU64(), body: try BodyID(from: &r), order: try r.readU8(),
-                    checksum: try r.readString(atMost: S3FormatLimits.text))
-            }
-            for index in parts.indices where version >= 2 {
-                parts[index].body.pool = try r.readOptional { r throws(WireError) in PoolID(try r.readI64()) }
-            }
-            return parts
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        let version = try fields.versioned("a list of parts", supported: 2) {
+            .required($0.parts.contains { $0.body.pool != nil } ? 2 : 1)
         }
-    }
-
-    public var encoded: Bytes {
-        .encoding(capacity: 48 * parts.count + 16) { writer in
-            writer.writeRecord(isExtended: parts.contains { $0.body.pool != nil }) { writer in
-                writer.writeArray(parts) { writer, part in
-                    writer.writeU16(part.number)
-                    writer.writeU64(part.size)
-                    part.body.encode(into: &writer)
-                    writer.writeU8(part.order)
-                    writer.writeString(part.checksum)
-                }
-            } extension: { writer in
-                for part in parts { writer.writeOptional(part.body.pool) { $0.writeI64($1.rawValue) } }
-            }
+        parts = try fields.next(\.parts, atMost: Self.partLimit)
+        for index in parts.indices where version >= 2 {
+            parts[index].body.pool = try fields.derived(PoolID?.self) { $0.parts[index].body.pool }
         }
     }
 }

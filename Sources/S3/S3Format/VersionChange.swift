@@ -1,7 +1,7 @@
 import Wire
 
 /// A change to one existing version. It fails with ECANCELED unless the version is as its sender saw it.
-public struct VersionChange: Hashable, Sendable {
+public struct VersionChange: Hashable, Sendable, WireRecord {
     public enum Action: Hashable, Sendable {
         /// Removes the version for good. The next one becomes current, unless it is a delete marker.
         case remove
@@ -31,29 +31,31 @@ public struct VersionChange: Hashable, Sendable {
         self.authority = authority
     }
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        version = try VersionID(from: &reader)
-        expected = try reader.readOptional { r throws(WireError) in try r.readBytes(atMost: S3FormatLimits.entry) }
-        guard let rank = Rank(rawValue: try reader.readU8()) else { throw WireError("an unknown rank of a version") }
-        self.rank = rank
-        authority = LockAuthority(time: try reader.readU64(), bypassesGovernance: try reader.readBool())
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        version = try fields.next(\.version)
+        expected = try fields.next(\.expected, atMost: S3FormatLimits.entry)
+        rank = try fields.next(\.rank) { _ in "an unknown rank of a version" }
+        authority = LockAuthority(
+            time: try fields.next(\.authority.time), bypassesGovernance: try fields.next(\.authority.bypassesGovernance)
+        )
+        action = try fields.next(\.action)
+    }
+}
+
+extension VersionChange.Action: WireValue {
+    public init(from reader: inout ByteReader) throws(WireError) {
         switch try reader.readU8() {
-        case 0: action = .remove
-        case 1: action = .cover(try ObjectEntry(decoding: try reader.readBytes(atMost: S3FormatLimits.entry)))
-        case 2: action = .describe(try reader.readBytes(atMost: S3FormatLimits.details))
-        case 3: action = .retain(try reader.readOptional { r throws(WireError) in try Retention(from: &r) })
-        case 4: action = .hold(try reader.readBool())
+        case 0: self = .remove
+        case 1: self = .cover(try ObjectEntry(decoding: try reader.readBytes(atMost: S3FormatLimits.entry)))
+        case 2: self = .describe(try reader.readBytes(atMost: S3FormatLimits.details))
+        case 3: self = .retain(try Retention?(from: &reader))
+        case 4: self = .hold(try reader.readBool())
         case let other: throw WireError("unknown change \(other) of a version")
         }
     }
 
-    func encode(into writer: inout ByteWriter) {
-        version.encode(into: &writer)
-        writer.writeOptional(expected) { $0.writeBytes($1) }
-        writer.writeU8(rank.rawValue)
-        writer.writeU64(authority.time)
-        writer.writeBool(authority.bypassesGovernance)
-        switch action {
+    public func encode(into writer: inout ByteWriter) {
+        switch self {
         case .remove: writer.writeU8(0)
         case .cover(let marker):
             writer.writeU8(1)
@@ -63,7 +65,7 @@ public struct VersionChange: Hashable, Sendable {
             writer.writeBytes(details)
         case .retain(let retention):
             writer.writeU8(3)
-            writer.writeOptional(retention) { $1.encode(into: &$0) }
+            retention.encode(into: &writer)
         case .hold(let isHeld):
             writer.writeU8(4)
             writer.writeBool(isHeld)
@@ -85,7 +87,7 @@ public enum VersionRefusal: Int32, Sendable {
 
 /// The input of the method `lookup`, which reads a version in one request. Its output is an array with the encoded
 /// entry, details and inline content, or an empty array.
-public struct VersionLookup: Hashable, Sendable {
+public struct VersionLookup: Hashable, Sendable, WireRecord {
     public static let method = "lookup"
 
     public var name: Bytes
@@ -97,18 +99,9 @@ public struct VersionLookup: Hashable, Sendable {
         (self.name, self.version, self.wantsContent) = (name, version, wantsContent)
     }
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        name = try reader.readBytes(atMost: S3FormatLimits.name)
-        version = try reader.readOptional { r throws(WireError) in try VersionID(from: &r) }
-        wantsContent = try reader.readBool()
-    }
-
-    public var encoded: Bytes {
-        .encoding { writer in
-            writer.writeBytes(name)
-            writer.writeOptional(version) { $1.encode(into: &$0) }
-            writer.writeBool(wantsContent)
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        name = try fields.next(\.name, atMost: S3FormatLimits.name)
+        version = try fields.next(\.version)
+        wantsContent = try fields.next(\.wantsContent)
     }
 }

@@ -2,7 +2,7 @@ import Storage
 import Wire
 
 /// Names one version of an object.
-public enum VersionID: Hashable, Sendable, CustomStringConvertible {
+public enum VersionID: Hashable, Sendable, CustomStringConvertible, WireValue {
     /// The version that was written while versioning was off or suspended. A name has at most one.
     case null
     /// A version with its own ID, which is its stamp.
@@ -35,11 +35,11 @@ public enum VersionID: Hashable, Sendable, CustomStringConvertible {
         return VersionPosition(name, stamp).bytes
     }
 
-    init(from reader: inout ByteReader) throws(WireError) {
+    public init(from reader: inout ByteReader) throws(WireError) {
         self = try reader.readOptional { r throws(WireError) in .numbered(try r.readU64()) } ?? .null
     }
 
-    func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         let stamp: UInt64? = if case .numbered(let stamp) = self { stamp } else { nil }
         writer.writeOptional(stamp) { $0.writeU64($1) }
     }
@@ -83,7 +83,7 @@ public struct VersionPosition: Hashable, Comparable, Sendable {
 }
 
 /// The `history` row of an object name. It exists only while the name has `version` rows.
-public struct VersionHistory: Hashable, Sendable {
+public struct VersionHistory: Hashable, Sendable, WireRecord {
     /// The number of `version` rows.
     public var count: UInt32 = 0
     /// The stamp of the newest `version` row. It is stored because a search would have to skip all removed rows.
@@ -93,17 +93,9 @@ public struct VersionHistory: Hashable, Sendable {
 
     public init() {}
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        (count, topStamp) = (try reader.readU32(), try reader.readU64())
-        nullStamp = try reader.readOptional { r throws(WireError) in try r.readU64() }
-    }
-
-    public var encoded: Bytes {
-        .encoding(capacity: 24) { writer in
-            writer.writeU32(count)
-            writer.writeU64(topStamp)
-            writer.writeOptional(nullStamp) { $0.writeU64($1) }
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        count = try fields.next(\.count)
+        topStamp = try fields.next(\.topStamp)
+        nullStamp = try fields.next(\.nullStamp)
     }
 }

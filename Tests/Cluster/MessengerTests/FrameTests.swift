@@ -87,7 +87,7 @@ import Messenger
         var random = Seeded(#function)
         let seeds = [
             frame(.message, Bytes(repeating: 9, count: 100), sequence: 1),
-            frame(.hello, sampleHello().encoded()),
+            frame(.hello, sampleHello().encoded),
         ]
         for _ in 0..<5000 {
             var bytes = seeds.randomElement(using: &random)!
@@ -110,12 +110,12 @@ import Messenger
     }
 
     @Test func handshakesRoundTrip() throws {
-        #expect(try Hello(decoding: sampleHello().encoded()) == sampleHello())
+        #expect(try Hello(decoding: sampleHello().encoded) == sampleHello())
         let welcome = Welcome(
             identity: Identity(cluster: nil, entity: .osd(OSDID(3)), incarnation: 8), cookie: 11, lastReceived: 12)
-        #expect(try Welcome(decoding: welcome.encoded()) == welcome)
+        #expect(try Welcome(decoding: welcome.encoded) == welcome)
         #expect(try Refusal.reason(decoding: Refusal.encoded("two\nlines")) == "two lines")
-        let whole = sampleHello().encoded()
+        let whole = sampleHello().encoded
         // Release 0.1 ends before the level.
         var older = whole.array
         (older[0], older[2]) = (1, older[2] - 1)

@@ -64,7 +64,7 @@ private enum PrivateNetwork {
         let hello = Hello(
             method: .none, identity: Identity(cluster: nil, entity: .client("x"), incarnation: 1), cookie: 1,
             acceptorCookie: 0, attempt: 1, lastReceived: 0)
-        let payload = Payload(hello.encoded())
+        let payload = Payload(hello.encoded)
         let frame = OutgoingFrame(header: FrameHeader(.hello, payload: payload), payload: payload)
         var bytes = [UInt8](repeating: 0, count: frame.byteCount)
         bytes.withUnsafeMutableBytes { frame.encode(into: $0) }

@@ -228,7 +228,7 @@ import Messenger
             let identity = Identity(cluster: nil, entity: .client("x"), incarnation: 1)
             let hello = Hello(
                 method: .none, identity: identity, cookie: cookie, acceptorCookie: 0, attempt: 0, lastReceived: 0)
-            let payload = Payload(hello.encoded())
+            let payload = Payload(hello.encoded)
             let frame = OutgoingFrame(header: FrameHeader(.hello, payload: payload), payload: payload)
             var bytes = [UInt8](repeating: 0, count: frame.byteCount)
             bytes.withUnsafeMutableBytes { frame.encode(into: $0) }

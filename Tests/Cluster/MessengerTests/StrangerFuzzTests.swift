@@ -111,8 +111,8 @@ import Wire
             var bytes: [UInt8]
             switch trial % 4 {
             case 0: bytes = hellos[Int.random(in: 0...1, using: &random)]
-            case 1: bytes = hello.encoded().array
-            case 2: bytes = Self.frame(hello.encoded().array, kind: .hello)
+            case 1: bytes = hello.encoded.array
+            case 2: bytes = Self.frame(hello.encoded.array, kind: .hello)
             default:
                 bytes = (0..<Int.random(in: 1...2000, using: &random)).map { _ in .random(in: 0...255, using: &random) }
                 if Bool.random(using: &random) { bytes.insert(contentsOf: [22, 3, 1], at: 0) }

@@ -124,7 +124,7 @@ import Wire
                 func reshape(_ old: IndexShardRange, _ new: IndexShardRange) async throws {
                     var new = new
                     new.changes = old.changes + 1
-                    let input = IndexShardReshape(old, to: new).input
+                    let input = IndexShardReshape(old, to: new).encoded
                     _ = try await fixture.index.perform(
                         [
                             .call(

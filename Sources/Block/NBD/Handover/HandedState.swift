@@ -187,18 +187,12 @@ extension HandedState.Socket {
     }
 }
 
-extension PausedNegotiation {
-    fileprivate func encode(into writer: inout ByteWriter) {
-        writer.writeBool(hasClientFlags)
-        writer.writeBool(noZeroes)
-        negotiated.encode(into: &writer)
-        writer.writeOptional(selectedExport) { $0.writeString($1) }
-    }
-
-    fileprivate init(from reader: inout ByteReader) throws(WireError) {
-        (hasClientFlags, noZeroes) = (try reader.readBool(), try reader.readBool())
-        negotiated = try NegotiatedOptions(from: &reader)
-        selectedExport = try reader.readOptional { r throws(WireError) in try r.readString(atMost: Limits.stringBytes) }
+extension PausedNegotiation: WireRecord {
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        hasClientFlags = try fields.next(\.hasClientFlags)
+        noZeroes = try fields.next(\.noZeroes)
+        negotiated = try fields.next(\.negotiated)
+        selectedExport = try fields.next(\.selectedExport, atMost: Limits.stringBytes)
     }
 }
 
@@ -226,20 +220,16 @@ extension PausedTransmission {
     }
 }
 
-extension NegotiatedOptions {
-    fileprivate func encode(into writer: inout ByteWriter) {
-        writer.writeU8(format.rawValue)
-        writer.writeArray(contexts) {
-            $0.writeString($1.name)
-            $0.writeU64($1.id)
-        }
+extension NegotiatedOptions: WireRecord {
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        format = try fields.next(\.format) { _ in "unknown reply format" }
+        contexts = try fields.next(\.contexts, atMost: Limits.metaContexts)
     }
+}
 
-    fileprivate init(from reader: inout ByteReader) throws(WireError) {
-        guard let format = ReplyFormat(rawValue: try reader.readU8()) else { throw WireError("unknown reply format") }
-        let contexts = try reader.readArray(atMost: Limits.metaContexts) { r throws(WireError) in
-            ExportContext(name: try r.readString(atMost: Limits.stringBytes), id: try r.readU64())
-        }
-        self.init(format: format, contexts: contexts)
+extension ExportContext: WireRecord {
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        name = try fields.next(\.name, atMost: Limits.stringBytes)
+        id = try fields.next(\.id)
     }
 }

@@ -6,7 +6,7 @@ import Wire
 /// All gateways poll the schedule, and one of them claims the due run. It sends heartbeats while it works. If they
 /// stop, another gateway repeats the run. So no run is skipped, and every run must be idempotent. If all gateways have
 /// missed several runs, only the newest is executed.
-package struct ScheduleProgress: Hashable, Sendable {
+package struct ScheduleProgress: Hashable, Sendable, WireRecord {
     /// The time up to which all runs are done, in seconds since 1970.
     package var done: UInt64
     /// The scheduled time of the run that was started after `done`; 0 for none.
@@ -55,31 +55,14 @@ package struct ScheduleProgress: Hashable, Sendable {
     // MARK: Encoding
 
     /// Earlier releases read and store only the first number.
-    package var encoded: Bytes {
-        .encoding { writer in
-            writer.writeU64(done)
-            guard scheduledTime != 0 else { return }
-            writer.versioned(1) { w in
-                w.writeU64(scheduledTime)
-                w.writeU64(worker)
-                w.writeU64(lastHeartbeat)
-                w.writeU8(failures)
-                w.writeString(problem)
-            }
-        }
-    }
-
-    package init(from reader: inout ByteReader) throws(WireError) {
-        done = try reader.readU64()
-        guard reader.remaining > 0 else { return }
-        self = try reader.versioned("run of a schedule", supported: 1) { [done] r, _ throws(WireError) in
-            var record = ScheduleProgress(done: done)
-            record.scheduledTime = try r.readU64()
-            record.worker = try r.readU64()
-            record.lastHeartbeat = try r.readU64()
-            record.failures = try r.readU8()
-            record.problem = try r.readString(atMost: ImageLimits.scheduleErrorLength * 4)
-            return record
-        }
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        done = try fields.next(\.done)
+        guard fields.continues(if: { $0.scheduledTime != 0 }) else { return }
+        try fields.versioned("run of a schedule")
+        scheduledTime = try fields.next(\.scheduledTime)
+        worker = try fields.next(\.worker)
+        lastHeartbeat = try fields.next(\.lastHeartbeat)
+        failures = try fields.next(\.failures)
+        problem = try fields.next(\.problem, atMost: ImageLimits.scheduleErrorLength * 4)
     }
 }

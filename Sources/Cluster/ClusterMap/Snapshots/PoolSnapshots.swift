@@ -2,7 +2,7 @@ import Wire
 
 /// A pool's self-managed snapshots: which IDs were allocated, and which of them were removed. The clients that
 /// requested the IDs keep track of which snapshots belong together, and of their names.
-public struct PoolSnapshots: Hashable, Sendable {
+public struct PoolSnapshots: Hashable, Sendable, WireRecord {
     /// The newest ID that was allocated.
     public private(set) var sequence = SnapID.none
     /// All removed snapshots.
@@ -49,18 +49,13 @@ public struct PoolSnapshots: Hashable, Sendable {
     /// Records that all PGs have trimmed these snapshots.
     public mutating func trimmed(_ snaps: SnapIntervals) { trimming = trimming.subtracting(snaps) }
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        sequence = SnapID(try reader.readU64())
-        removed = try SnapIntervals(from: &reader)
-        trimming = try SnapIntervals(from: &reader)
-        guard sequence <= .last, (removed.runs.last?.upperBound ?? 0) <= sequence.rawValue,
-            trimming.subtracting(removed).isEmpty
-        else { throw WireError("snapshots up to \(sequence), removed \(removed), trimming \(trimming)") }
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        writer.writeU64(sequence.rawValue)
-        removed.encode(into: &writer)
-        trimming.encode(into: &writer)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        sequence = try fields.next(\.sequence)
+        removed = try fields.next(\.removed)
+        trimming = try fields.next(\.trimming)
+        try fields.require(
+            sequence <= .last && (removed.runs.last?.upperBound ?? 0) <= sequence.rawValue
+                && trimming.subtracting(removed).isEmpty,
+            "snapshots up to \(sequence), removed \(removed), trimming \(trimming)")
     }
 }

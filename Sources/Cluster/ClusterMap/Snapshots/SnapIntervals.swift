@@ -2,7 +2,7 @@ import Wire
 
 /// A set of snapshots, stored as runs of consecutive IDs: the removed snapshots of a pool form few runs, however many
 /// there are.
-public struct SnapIntervals: Hashable, Sendable {
+public struct SnapIntervals: Hashable, Sendable, WireValue {
     /// The runs, ascending, with a gap of at least one ID between any two.
     public private(set) var runs: [ClosedRange<UInt64>] = []
 
@@ -103,8 +103,12 @@ public struct SnapIntervals: Hashable, Sendable {
         return result
     }
 
+    public init(from reader: inout ByteReader) throws(WireError) {
+        try self.init(from: &reader, limit: MapLimits.removedSnapRanges)
+    }
+
     /// Decodes what `encode` wrote. Runs that are empty, out of order or touch are refused.
-    public init(from reader: inout ByteReader, limit: Int = MapLimits.removedSnapRanges) throws(WireError) {
+    public init(from reader: inout ByteReader, limit: Int) throws(WireError) {
         runs = try reader.readArray(atMost: limit) { r throws(WireError) in
             let (first, last) = (try r.readU64(), try r.readU64())
             guard first > 0, first <= last, last <= SnapID.last.rawValue else {

@@ -7,7 +7,7 @@ package enum AuthenticationMethod: UInt8 {
 }
 
 /// The initiator's first frame.
-package struct Hello: Equatable {
+package struct Hello: Equatable, WireRecord {
     /// The protocol versions the initiator speaks.
     package var versions: ClosedRange<UInt8>
     /// See `AuthenticationMethod`; a number because newer initiators know more methods.
@@ -22,22 +22,6 @@ package struct Hello: Equatable {
     /// The last sequence number that the initiator has received.
     package var lastReceived: UInt64
 
-    package func encoded() -> Bytes {
-        Bytes.encoding { writer in
-            writer.versioned(2) { w in
-                w.writeU8(versions.lowerBound)
-                w.writeU8(versions.upperBound)
-                w.writeU8(method)
-                identity.encode(into: &w)
-                w.writeU64(cookie)
-                w.writeU64(acceptorCookie)
-                w.writeU64(attempt)
-                w.writeU64(lastReceived)
-                w.writeU8(identity.level.rawValue)
-            }
-        }
-    }
-
     package init(
         versions: ClosedRange<UInt8> = FrameHeader.version...FrameHeader.version, method: AuthenticationMethod,
         identity: Identity, cookie: UInt64, acceptorCookie: UInt64, attempt: UInt64, lastReceived: UInt64
@@ -51,30 +35,28 @@ package struct Hello: Equatable {
         self.lastReceived = lastReceived
     }
 
-    package init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("hello", supported: 2) { r, version throws(WireError) in
-            let least = try r.readU8()
-            let most = try r.readU8()
-            guard least <= most else { throw WireError("versions \(least) to \(most)") }
-            let method = try r.readU8()
-            var hello = Hello(
-                versions: least...most, method: .none, identity: try Identity(from: &r), cookie: try r.readU64(),
-                acceptorCookie: try r.readU64(), attempt: try r.readU64(), lastReceived: try r.readU64())
-            hello.method = method
-            hello.identity.level = version >= 2 ? FormatLevel(rawValue: try r.readU8()) : .oldest
-            // Attempts count from 1: a session without an attempt would never be connected or forgotten.
-            guard hello.attempt > 0 else { throw WireError("hello with attempt 0") }
-            return hello
-        }
-        try reader.expectEnd()
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        let version = try fields.versioned("hello", supported: 2) { _ in .skippable(2) }
+        let (least, most) = (try fields.next(\.versions.lowerBound), try fields.next(\.versions.upperBound))
+        try fields.require(least <= most, "versions \(least) to \(most)")
+        versions = least...most
+        method = try fields.next(\.method)
+        identity = try fields.next(\.identity)
+        cookie = try fields.next(\.cookie)
+        acceptorCookie = try fields.next(\.acceptorCookie)
+        attempt = try fields.next(\.attempt)
+        lastReceived = try fields.next(\.lastReceived)
+        identity.level = version >= 2 ? FormatLevel(rawValue: try fields.next(\.identity.level.rawValue)) : .oldest
+        // Attempts count from 1: a session without an attempt would never be connected or forgotten.
+        try fields.require(attempt > 0, "hello with attempt 0")
+        try fields.expectEnd()
     }
 }
 
 /// The acceptor's reply to a hello that it accepts. The initiator compares `cookie` with the one it knows: if they are
 /// equal, the session is resumed; if not, the acceptor has lost it. Neither side has to state which, so they cannot
 /// disagree.
-package struct Welcome: Equatable {
+package struct Welcome: Equatable, WireRecord {
     package var version: UInt8
     package var identity: Identity
     /// The acceptor's id for the session: random, and new for each new session.
@@ -89,29 +71,15 @@ package struct Welcome: Equatable {
         self.lastReceived = lastReceived
     }
 
-    package func encoded() -> Bytes {
-        Bytes.encoding { writer in
-            writer.versioned(2) { w in
-                w.writeU8(version)
-                identity.encode(into: &w)
-                w.writeU64(cookie)
-                w.writeU64(lastReceived)
-                w.writeU8(identity.level.rawValue)
-            }
-        }
-    }
-
-    package init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("welcome", supported: 2) { r, version throws(WireError) in
-            var welcome = Welcome(
-                version: try r.readU8(), identity: try Identity(from: &r), cookie: try r.readU64(),
-                lastReceived: try r.readU64())
-            welcome.identity.level = version >= 2 ? FormatLevel(rawValue: try r.readU8()) : .oldest
-            return welcome
-        }
-        try reader.expectEnd()
-        guard cookie != 0 else { throw WireError("welcome without a session cookie") }
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        let layout = try fields.versioned("welcome", supported: 2) { _ in .skippable(2) }
+        version = try fields.next(\.version)
+        identity = try fields.next(\.identity)
+        cookie = try fields.next(\.cookie)
+        lastReceived = try fields.next(\.lastReceived)
+        identity.level = layout >= 2 ? FormatLevel(rawValue: try fields.next(\.identity.level.rawValue)) : .oldest
+        try fields.expectEnd()
+        try fields.require(cookie != 0, "welcome without a session cookie")
     }
 }
 
@@ -144,19 +112,14 @@ package enum Refusal {
     }
 }
 
-extension Identity {
-    package init(from reader: inout ByteReader) throws(WireError) {
-        let cluster = try UniqueID(from: &reader)
-        self.init(
-            cluster: cluster == UniqueID(high: 0, low: 0) ? nil : cluster, entity: try Entity(from: &reader),
-            incarnation: try reader.readU64())
-    }
-
-    package func encode(into writer: inout ByteWriter) {
+extension Identity: WireRecord {
+    public init(fields: inout Fields<Self>) throws(WireError) {
         // All zeros means that the cluster is not known yet.
-        (cluster ?? UniqueID(high: 0, low: 0)).encode(into: &writer)
-        entity.encode(into: &writer)
-        writer.writeU64(incarnation)
+        let unknown = UniqueID(high: 0, low: 0)
+        let cluster = try fields.derived(UniqueID.self) { $0.cluster ?? unknown }
+        self.cluster = cluster == unknown ? nil : cluster
+        entity = try fields.next(\.entity)
+        incarnation = try fields.next(\.incarnation)
     }
 
     /// Why this identity and `peer` cannot communicate; nil when they can.

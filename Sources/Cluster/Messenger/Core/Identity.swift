@@ -3,7 +3,7 @@ import ClusterMap
 import Wire
 
 /// The sender of messages: a daemon or a client.
-public enum Entity: Hashable, Sendable, CustomStringConvertible {
+public enum Entity: Hashable, Sendable, CustomStringConvertible, WireValue {
     /// A monitor, by its name.
     case monitor(String)
     case osd(OSDID)
@@ -28,7 +28,7 @@ public enum Entity: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    init(from reader: inout ByteReader) throws(WireError) {
+    public init(from reader: inout ByteReader) throws(WireError) {
         let raw = try reader.readU8()
         switch raw {
         case 1: self = .monitor(try reader.readString(atMost: MessengerLimits.nameBytes))
@@ -38,7 +38,7 @@ public enum Entity: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         switch self {
         case .monitor(let name):
             writer.writeU8(1)

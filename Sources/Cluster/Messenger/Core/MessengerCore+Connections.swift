@@ -34,7 +34,7 @@ extension MessengerCore {
         let hello = Hello(
             method: .none, identity: identity, cookie: link.cookie, acceptorCookie: link.acceptorCookie,
             attempt: link.attempt, lastReceived: link.session.received)
-        write(.hello, payload: Payload(hello.encoded()), on: connection)
+        write(.hello, payload: Payload(hello.encoded), on: connection)
     }
 
     func handleWelcome(_ welcome: Welcome, _ connection: Connection) throws(WireError) {
@@ -143,7 +143,7 @@ extension MessengerCore {
         link.connection = connection
         connection.link = link
         let welcome = Welcome(identity: identity, cookie: link.acceptorCookie, lastReceived: link.session.received)
-        write(.welcome, payload: Payload(welcome.encoded()), on: connection)
+        write(.welcome, payload: Payload(welcome.encoded), on: connection)
         openConnection(connection, link, hello.identity, isResumed: known != nil)
     }
 

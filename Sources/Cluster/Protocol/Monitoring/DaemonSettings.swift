@@ -1,7 +1,7 @@
 import Wire
 
 /// The settings of one daemon or client: values by option name. Options that are absent have their default value.
-public struct DaemonSettings: Hashable, Sendable {
+public struct DaemonSettings: Hashable, Sendable, WireRecord {
     /// The values as they were typed.
     public var values: [String: String]
 
@@ -30,17 +30,26 @@ public struct DaemonSettings: Hashable, Sendable {
         return number > .max / factor ? .max : number * factor
     }
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        let pairs = try reader.readArray(atMost: MonitorLimits.settings) { r throws(WireError) in
-            (try r.readString(atMost: MonitorLimits.word), try r.readString(atMost: MonitorLimits.word))
-        }
-        values = Dictionary(pairs, uniquingKeysWith: { $1 })
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        values = try fields.words(\.values, atMost: MonitorLimits.settings)
     }
+}
 
-    func encode(into writer: inout ByteWriter) {
-        writer.writeArray(values.sorted { $0.key < $1.key }) { w, pair in
-            w.writeString(pair.key)
-            w.writeString(pair.value)
+extension Fields {
+    /// Names and their values, which are words. They are written in the order of the names.
+    mutating func words(
+        _ path: KeyPath<Record, [String: String]>, atMost limit: Int
+    ) throws(WireError) -> [String: String] {
+        try next(path) { reader throws(WireError) in
+            let pairs = try reader.readArray(atMost: limit) { r throws(WireError) in
+                (try r.readString(atMost: MonitorLimits.word), try r.readString(atMost: MonitorLimits.word))
+            }
+            return Dictionary(pairs) { $1 }
+        } write: { writer, values in
+            writer.writeArray(values.sorted { $0.key < $1.key }) { w, pair in
+                w.writeString(pair.key)
+                w.writeString(pair.value)
+            }
         }
     }
 }

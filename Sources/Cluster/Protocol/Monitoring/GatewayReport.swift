@@ -2,7 +2,7 @@ import Wire
 
 /// A gateway's report to the monitors, sent as the input file of the command `gateway report`. Monitors of release 0.1
 /// refuse that command, which does not affect the gateway.
-public struct GatewayReport: Hashable, Sendable {
+public struct GatewayReport: Hashable, Sendable, WireRecord {
     /// The host name, plus the listen address if the host may run several gateways.
     public var name: String
     /// Where clients reach the gateway.
@@ -42,16 +42,21 @@ public struct GatewayReport: Hashable, Sendable {
     }
 
     /// Something that has happened to the clients of an image.
-    package struct Incident: Hashable, Sendable {
+    package struct Incident: Hashable, Sendable, WireRecord {
         package var image: String
         /// The clients, or a sentence about them.
         package var text: String
 
         package init(image: String, text: String) { (self.image, self.text) = (image, text) }
+
+        package init(fields: inout Fields<Self>) throws(WireError) {
+            image = try fields.next(\.image, atMost: MonitorLimits.word)
+            text = try fields.next(\.text, atMost: MonitorLimits.word)
+        }
     }
 
     /// The load on an image over the last seconds.
-    public struct Load: Hashable, Sendable {
+    public struct Load: Hashable, Sendable, WireRecord {
         public var image: String
         /// Requests per second, and their latency in microseconds.
         public var writes: UInt32 = 0
@@ -64,6 +69,16 @@ public struct GatewayReport: Hashable, Sendable {
 
         /// An idle image.
         public init(image: String) { self.image = image }
+
+        public init(fields: inout Fields<Self>) throws(WireError) {
+            image = try fields.next(\.image, atMost: MonitorLimits.word)
+            writes = try fields.next(\.writes)
+            reads = try fields.next(\.reads)
+            writeTime = try fields.next(\.writeTime)
+            readTime = try fields.next(\.readTime)
+            slowest = try fields.next(\.slowest)
+            cause = try fields.next(\.cause, atMost: MonitorLimits.word)
+        }
     }
 
     /// Sets the loads, keeping only the busiest images.
@@ -75,7 +90,7 @@ public struct GatewayReport: Hashable, Sendable {
     }
 
     /// An image that clients use.
-    public struct Export: Hashable, Sendable {
+    public struct Export: Hashable, Sendable, WireRecord {
         public var image: String
         /// Readable names of the clients that use the image. The list may be truncated.
         public var clients: [String]
@@ -88,15 +103,26 @@ public struct GatewayReport: Hashable, Sendable {
             self.clients = Array(clients.prefix(MonitorLimits.gatewayClients))
             clientCount = UInt32(clients.count)
         }
+
+        public init(fields: inout Fields<Self>) throws(WireError) {
+            image = try fields.next(\.image, atMost: MonitorLimits.word)
+            clients = try fields.next(\.clients, atMost: MonitorLimits.gatewayClients, eachAtMost: MonitorLimits.word)
+            clientCount = try fields.next(\.clientCount)
+        }
     }
 
     /// An image that has a new writer.
-    public struct Takeover: Hashable, Sendable {
+    public struct Takeover: Hashable, Sendable, WireRecord {
         public var image: String
         /// The previous writer.
         public var previousOwner: String
 
         public init(image: String, previousOwner: String) { (self.image, self.previousOwner) = (image, previousOwner) }
+
+        public init(fields: inout Fields<Self>) throws(WireError) {
+            image = try fields.next(\.image, atMost: MonitorLimits.word)
+            previousOwner = try fields.next(\.previousOwner, atMost: MonitorLimits.word)
+        }
     }
 
     /// Sets which images are in use, and by which clients.
@@ -111,94 +137,34 @@ public struct GatewayReport: Hashable, Sendable {
         (self.name, self.addresses) = (name, Array(addresses.prefix(MonitorLimits.gatewayAddresses)))
     }
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("report of a gateway", supported: 1) { r, version throws(WireError) in
-            var report = GatewayReport(
-                name: try r.readString(atMost: MonitorLimits.gatewayName),
-                addresses: try r.readArray(atMost: MonitorLimits.gatewayAddresses) { r throws(WireError) in
-                    try r.readString(atMost: MonitorLimits.word)
-                })
-            report.exports = try r.readArray(atMost: MonitorLimits.gatewayExports) { r throws(WireError) in
-                var export = Export(image: try r.readString(atMost: MonitorLimits.word), clients: [])
-                export.clients = try r.readArray(atMost: MonitorLimits.gatewayClients) { r throws(WireError) in
-                    try r.readString(atMost: MonitorLimits.word)
-                }
-                export.clientCount = try r.readU32()
-                return export
-            }
-            (report.exportCount, report.clientCount) = (try r.readU32(), try r.readU32())
-            report.takeovers = try r.readArray(atMost: MonitorLimits.gatewayTakeovers) { r throws(WireError) in
-                Takeover(
-                    image: try r.readString(atMost: MonitorLimits.word),
-                    previousOwner: try r.readString(atMost: MonitorLimits.word))
-            }
-            report.isLeaving = try r.readBool()
-            report.tracksCephClients = version > 2
-            guard version > 1 else { return report }
-            report.loads = try r.readArray(atMost: MonitorLimits.gatewayLoads) { r throws(WireError) in
-                var load = Load(image: try r.readString(atMost: MonitorLimits.word))
-                (load.writes, load.reads) = (try r.readU32(), try r.readU32())
-                (load.writeTime, load.readTime) = (try r.readU32(), try r.readU32())
-                (load.slowest, load.cause) = (try r.readU32(), try r.readString(atMost: MonitorLimits.word))
-                return load
-            }
-            guard version > 3 else { return report }
-            for list in Self.incidents { report[keyPath: list] = try Self.readIncidents(from: &r) }
-            guard version > 4 else { return report }
-            report.closedAtRestart = Selection(try Self.readIncidents(from: &r))
-            report.closedAtRestart?.count = try r.readU32()
-            return report
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        // Monitors that only know version 1 skip the new fields.
+        let version = try fields.versioned("report of a gateway") {
+            .skippable(!$0.tracksCephClients ? 2 : $0.closedAtRestart == nil ? 4 : 5)
         }
+        name = try fields.next(\.name, atMost: MonitorLimits.gatewayName)
+        addresses = try fields.next(\.addresses, atMost: MonitorLimits.gatewayAddresses, eachAtMost: MonitorLimits.word)
+        exports = try fields.next(\.exports, atMost: MonitorLimits.gatewayExports)
+        exportCount = try fields.next(\.exportCount)
+        clientCount = try fields.next(\.clientCount)
+        takeovers = try fields.next(\.takeovers, atMost: MonitorLimits.gatewayTakeovers)
+        isLeaving = try fields.next(\.isLeaving)
+        tracksCephClients = version > 2
+        if version > 1 { loads = try fields.next(\.loads, atMost: MonitorLimits.gatewayLoads) }
+        guard version > 3 else { return }
+        events = try fields.incidents { $0.events }
+        displaced = try fields.incidents { $0.displaced }
+        waiting = try fields.incidents { $0.waiting }
+        guard version > 4 else { return }
+        closedAtRestart = Selection(try fields.incidents { $0.closedAtRestart?.first ?? [] })
+        closedAtRestart?.count = try fields.next(present: \.closedAtRestart?.count)
     }
+}
 
-    private static func readIncidents(from reader: inout ByteReader) throws(WireError) -> [Incident] {
-        try reader.readArray(atMost: MonitorLimits.gatewayTakeovers) { r throws(WireError) in
-            Incident(
-                image: try r.readString(atMost: MonitorLimits.word), text: try r.readString(atMost: MonitorLimits.word))
-        }
-    }
-
-    private static func write(_ incidents: [Incident], to writer: inout ByteWriter) {
-        writer.writeArray(incidents.prefix(MonitorLimits.gatewayTakeovers)) { w, incident in
-            w.writeString(incident.image)
-            w.writeString(incident.text)
-        }
-    }
-
-    private static var incidents: [WritableKeyPath<GatewayReport, [Incident]>] { [\.events, \.displaced, \.waiting] }
-
-    public var encoded: Bytes {
-        .encoding { writer in
-            // Monitors that only know version 1 skip the new fields.
-            writer.versioned(!tracksCephClients ? 2 : closedAtRestart == nil ? 4 : 5) { w in
-                w.writeString(name)
-                w.writeArray(addresses) { $0.writeString($1) }
-                w.writeArray(exports) { w, export in
-                    w.writeString(export.image)
-                    w.writeArray(export.clients) { $0.writeString($1) }
-                    w.writeU32(export.clientCount)
-                }
-                w.writeU32(exportCount)
-                w.writeU32(clientCount)
-                w.writeArray(takeovers) { w, takeover in
-                    w.writeString(takeover.image)
-                    w.writeString(takeover.previousOwner)
-                }
-                w.writeBool(isLeaving)
-                w.writeArray(loads) { w, load in
-                    w.writeString(load.image)
-                    for value in [load.writes, load.reads, load.writeTime, load.readTime, load.slowest] {
-                        w.writeU32(value)
-                    }
-                    w.writeString(load.cause)
-                }
-                guard tracksCephClients else { return }
-                for list in Self.incidents { Self.write(self[keyPath: list], to: &w) }
-                guard let closedAtRestart else { return }
-                Self.write(closedAtRestart.first, to: &w)
-                w.writeU32(closedAtRestart.count)
-            }
-        }
+extension Fields<GatewayReport> {
+    /// A list of incidents. One that exceeds the limit is cut.
+    fileprivate mutating func incidents(_ list: (Record) -> [Record.Incident]) throws(WireError) -> [Record.Incident] {
+        let limit = MonitorLimits.gatewayTakeovers
+        return try derived([Record.Incident].self, atMost: limit) { Array(list($0).prefix(limit)) }
     }
 }

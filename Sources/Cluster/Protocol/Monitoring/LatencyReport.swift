@@ -1,7 +1,7 @@
 import Wire
 
 /// What an OSD has measured of its disk and its links in the last second. Monitors find slow OSDs with it.
-package struct LatencyReport: Hashable, Sendable {
+package struct LatencyReport: Hashable, Sendable, WireRecord {
     /// The hardware of a store. Only equal hardware is compared.
     package struct Hardware: Hashable, Sendable {
         package var isRotational: Bool
@@ -13,7 +13,7 @@ package struct LatencyReport: Hashable, Sendable {
     }
 
     /// The speed of a disk, in microseconds.
-    package struct DiskTimes: Hashable, Sendable {
+    package struct DiskTimes: Hashable, Sendable, WireRecord {
         /// The time from the start of a request to its completion. It grows with the queue.
         package var latency: UInt32
         /// The time for which the disk was busy, divided by its work. It does not grow with the queue.
@@ -21,18 +21,14 @@ package struct LatencyReport: Hashable, Sendable {
 
         package init(latency: UInt32, service: UInt32) { (self.latency, self.service) = (latency, service) }
 
-        fileprivate init(from reader: inout ByteReader) throws(WireError) {
-            (latency, service) = (try reader.readU32(), try reader.readU32())
-        }
-
-        fileprivate func encode(into writer: inout ByteWriter) {
-            writer.writeU32(latency)
-            writer.writeU32(service)
+        package init(fields: inout Fields<Self>) throws(WireError) {
+            latency = try fields.next(\.latency)
+            service = try fields.next(\.service)
         }
     }
 
     /// The traffic to another OSD.
-    package struct Link: Hashable, Sendable {
+    package struct Link: Hashable, Sendable, WireRecord {
         package var peer: OSDID
         /// The TCP segments that were sent, and how many of them were retransmissions.
         package var segments: UInt32 = 0
@@ -43,6 +39,14 @@ package struct LatencyReport: Hashable, Sendable {
         package var addedDelay: UInt32 = 0
 
         package init(to peer: OSDID) { self.peer = peer }
+
+        package init(fields: inout Fields<Self>) throws(WireError) {
+            peer = try fields.next(\.peer)
+            segments = try fields.next(\.segments)
+            retransmitted = try fields.next(\.retransmitted)
+            slowestHeartbeat = try fields.next(\.slowestHeartbeat)
+            addedDelay = try fields.next(\.addedDelay)
+        }
     }
 
     /// The maximum number of links in a report.
@@ -60,30 +64,12 @@ package struct LatencyReport: Hashable, Sendable {
 
     package init() {}
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        hardware = Hardware(isRotational: try reader.readBool(), hasSeparateJournal: try reader.readBool())
-        disk = try reader.readOptional { r throws(WireError) in try DiskTimes(from: &r) }
-        work = try reader.readU32()
-        usual = try reader.readOptional { r throws(WireError) in try DiskTimes(from: &r) }
-        links = try reader.readArray(atMost: Self.maxLinks) { r throws(WireError) in
-            var link = Link(to: OSDID(try r.readI32()))
-            (link.segments, link.retransmitted) = (try r.readU32(), try r.readU32())
-            (link.slowestHeartbeat, link.addedDelay) = (try r.readU32(), try r.readU32())
-            return link
-        }
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        writer.writeBool(hardware.isRotational)
-        writer.writeBool(hardware.hasSeparateJournal)
-        writer.writeOptional(disk) { $1.encode(into: &$0) }
-        writer.writeU32(work)
-        writer.writeOptional(usual) { $1.encode(into: &$0) }
-        writer.writeArray(links) { w, link in
-            w.writeI32(link.peer.rawValue)
-            for value in [link.segments, link.retransmitted, link.slowestHeartbeat, link.addedDelay] {
-                w.writeU32(value)
-            }
-        }
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        hardware.isRotational = try fields.next(\.hardware.isRotational)
+        hardware.hasSeparateJournal = try fields.next(\.hardware.hasSeparateJournal)
+        disk = try fields.next(\.disk)
+        work = try fields.next(\.work)
+        usual = try fields.next(\.usual)
+        links = try fields.next(\.links, atMost: Self.maxLinks)
     }
 }

@@ -1,7 +1,7 @@
 import Wire
 
 /// An address of an OSD at which the probes of another OSD fail.
-public struct LinkFault: Hashable, Sendable {
+public struct LinkFault: Hashable, Sendable, WireRecord {
     public var osd: OSDID
     public var isOnClusterNetwork: Bool
     /// True if only large packets are lost.
@@ -11,14 +11,9 @@ public struct LinkFault: Hashable, Sendable {
         (self.osd, self.isOnClusterNetwork, self.passesSmallPackets) = (osd, isOnClusterNetwork, passesSmallPackets)
     }
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        (osd, isOnClusterNetwork) = (OSDID(try reader.readI32()), try reader.readBool())
-        passesSmallPackets = try reader.readBool()
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        writer.writeI32(osd.rawValue)
-        writer.writeBool(isOnClusterNetwork)
-        writer.writeBool(passesSmallPackets)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        osd = try fields.next(\.osd)
+        isOnClusterNetwork = try fields.next(\.isOnClusterNetwork)
+        passesSmallPackets = try fields.next(\.passesSmallPackets)
     }
 }

@@ -60,7 +60,7 @@ public enum MonitorMessage: Sendable {
 
 /// OSD maps from a monitor: increments from the subscriber's map, or a full map if the subscriber's map is missing or
 /// too old.
-public struct MapUpdate: Sendable {
+public struct MapUpdate: Sendable, WireRecord {
     public var cluster: UniqueID
     /// An encoded `OSDMap`.
     public var full: Bytes?
@@ -73,23 +73,15 @@ public struct MapUpdate: Sendable {
         self.increments = increments
     }
 
-    public init(from reader: inout ByteReader) throws(WireError) {
-        cluster = try UniqueID(from: &reader)
-        full = try reader.readOptional { r throws(WireError) in try r.readBytes(atMost: MapLimits.encodedSize) }
-        increments = try reader.readArray(atMost: MonitorLimits.increments) { r throws(WireError) in
-            try r.readBytes(atMost: MapLimits.encodedSize)
-        }
-    }
-
-    public func encode(into writer: inout ByteWriter) {
-        cluster.encode(into: &writer)
-        writer.writeOptional(full) { $0.writeBytes($1) }
-        writer.writeArray(increments) { $0.writeBytes($1) }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        cluster = try fields.next(\.cluster)
+        full = try fields.next(\.full, atMost: MapLimits.encodedSize)
+        increments = try fields.next(\.increments, atMost: MonitorLimits.increments, eachAtMost: MapLimits.encodedSize)
     }
 }
 
 /// An OSD's announcement that it serves.
-public struct OSDBoot: Hashable, Sendable {
+public struct OSDBoot: Hashable, Sendable, WireRecord {
     public var id: OSDID
     /// The disk's identity; the monitor refuses an OSD ID that belongs to another disk.
     public var uuid: UniqueID
@@ -113,33 +105,22 @@ public struct OSDBoot: Hashable, Sendable {
         self.clusterEndpoint = clusterEndpoint
     }
 
-    public init(from reader: inout ByteReader) throws(WireError) {
-        id = OSDID(try reader.readI32())
-        uuid = try UniqueID(from: &reader)
-        incarnation = try reader.readU64()
-        endpoint = try Endpoint(from: &reader)
-        if reader.remaining > 0 { clusterEndpoint = try Endpoint(from: &reader) }
-        if reader.remaining > 0 {
-            known = try KnownEpoch(from: &reader)
-            if clusterEndpoint == endpoint { clusterEndpoint = nil }
-        }
-        if reader.remaining > 0 { journalEnd = try reader.readU64() }
-    }
-
-    public func encode(into writer: inout ByteWriter) {
-        writer.writeI32(id.rawValue)
-        uuid.encode(into: &writer)
-        writer.writeU64(incarnation)
-        endpoint.encode(into: &writer)
-        (clusterEndpoint ?? known.map { _ in endpoint })?.encode(into: &writer)
-        guard let known else { return }
-        known.encode(into: &writer)
-        writer.writeU64(journalEnd)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        id = try fields.next(\.id)
+        uuid = try fields.next(\.uuid)
+        incarnation = try fields.next(\.incarnation)
+        endpoint = try fields.next(\.endpoint)
+        guard fields.continues(if: { $0.clusterEndpoint != nil || $0.known != nil }) else { return }
+        clusterEndpoint = try fields.derived(Endpoint.self) { $0.clusterEndpoint ?? $0.endpoint }
+        guard fields.continues(if: { $0.known != nil }) else { return }
+        known = try fields.next(present: \.known)
+        if clusterEndpoint == endpoint { clusterEndpoint = nil }
+        if fields.continues() { journalEnd = try fields.next(\.journalEnd) }
     }
 }
 
 /// The OSDs that a PG's primary wants to serve it; see `MonitorMessage.acting`.
-public struct ActingRequest: Hashable, Sendable {
+public struct ActingRequest: Hashable, Sendable, WireRecord {
     public var pg: PGID
     /// The acting set, primary first; empty for the up set.
     public var osds: [OSDID]
@@ -149,19 +130,14 @@ public struct ActingRequest: Hashable, Sendable {
         self.osds = osds
     }
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        pg = try PGID(from: &reader)
-        osds = try reader.readArray(atMost: Int(MapLimits.poolSize)) { r throws(WireError) in OSDID(try r.readI32()) }
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        pg.encode(into: &writer)
-        writer.writeArray(osds) { $0.writeI32($1.rawValue) }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        pg = try fields.next(\.pg)
+        osds = try fields.next(\.osds, atMost: Int(MapLimits.poolSize))
     }
 }
 
 /// An OSD's report to the monitor about itself and the PGs whose primary it is.
-public struct OSDStatistics: Sendable {
+public struct OSDStatistics: Sendable, WireRecord {
     public var id: OSDID
     public var incarnation: UInt64
     /// The newest map the OSD has.
@@ -228,23 +204,33 @@ public struct OSDStatistics: Sendable {
     public var compression: [PoolID: CompressionUsage] = [:]
 
     /// The traffic of clients in a pool.
-    public struct PoolTraffic: Hashable, Sendable {
+    public struct PoolTraffic: Hashable, Sendable, WireRecord {
         public var pool: PoolID
         public var traffic: OSDPerformance.ClientTraffic
 
         public init(pool: PoolID, traffic: OSDPerformance.ClientTraffic) {
             (self.pool, self.traffic) = (pool, traffic)
         }
+
+        public init(fields: inout Fields<Self>) throws(WireError) {
+            pool = try fields.next(\.pool)
+            traffic = try fields.next(\.traffic)
+        }
     }
 
     /// A peer that answers heartbeats slowly, with its recent average.
-    public struct SlowPeer: Hashable, Sendable {
+    public struct SlowPeer: Hashable, Sendable, WireRecord {
         public var osd: OSDID
         public var milliseconds: UInt32
 
         public init(osd: OSDID, milliseconds: UInt32) {
             self.osd = osd
             self.milliseconds = milliseconds
+        }
+
+        public init(fields: inout Fields<Self>) throws(WireError) {
+            osd = try fields.next(\.osd)
+            milliseconds = try fields.next(\.milliseconds)
         }
     }
 
@@ -259,162 +245,81 @@ public struct OSDStatistics: Sendable {
         self.groups = groups
     }
 
-    public init(from reader: inout ByteReader) throws(WireError) {
-        self = try reader.versioned("OSD statistics", supported: 23) { r, version throws(WireError) in
-            var statistics = OSDStatistics(
-                id: OSDID(try r.readI32()), incarnation: try r.readU64(), epoch: Epoch(try r.readU32()),
-                capacity: try r.readU64(), used: try r.readU64(),
-                groups: try r.readArray(atMost: Int(MapLimits.pgsPerPool)) { r throws(WireError) in
-                    try PGStatistics(from: &r)
-                })
-            statistics.isWhole = try r.readBool()
-            statistics.recoveredObjects = try r.readU64()
-            statistics.recoveredBytes = try r.readU64()
-            statistics.slowPeers = try r.readArray(atMost: MonitorLimits.slowPeers) { r throws(WireError) in
-                SlowPeer(osd: OSDID(try r.readI32()), milliseconds: try r.readU32())
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        let declared = try fields.versioned("OSD statistics", supported: 23) {
+            SectionVersion(!$0.takesKey ? 6 : !$0.changesKey ? 8 : $0.neededVersion, compatible: 3)
+        }
+        (takesKey, changesKey) = (declared >= 7, declared >= 9)
+        // A monitor that forwards the report of an old OSD keeps its version, but writes the later fields too.
+        let version = fields.source?.neededVersion ?? declared
+        id = try fields.next(\.id)
+        incarnation = try fields.next(\.incarnation)
+        epoch = try fields.next(\.epoch)
+        capacity = try fields.next(\.capacity)
+        used = try fields.next(\.used)
+        groups = try fields.next(\.groups, atMost: Int(MapLimits.pgsPerPool))
+        isWhole = try fields.next(\.isWhole)
+        recoveredObjects = try fields.next(\.recoveredObjects)
+        recoveredBytes = try fields.next(\.recoveredBytes)
+        slowPeers = try fields.next(\.slowPeers, atMost: MonitorLimits.slowPeers)
+        slowWrites = try fields.next(\.slowWrites)
+        oldestWrite = try fields.next(\.oldestWrite)
+        if version >= 4 { isFull = try fields.next(\.isFull) }
+        if version >= 5 { machine = try fields.next(\.machine, atMost: MapLimits.name) }
+        if version >= 6 { release = try fields.next(\.release, atMost: MapLimits.name) }
+        if version >= 8 { performance = try fields.next(\.performance) }
+        if version >= 10 { pools = try fields.next(\.pools, atMost: MonitorLimits.pools) }
+        if version >= 11 { storeLocation = try fields.next(\.storeLocation) }
+        if version >= 12 { (reads, writes) = (try fields.next(\.reads), try fields.next(\.writes)) }
+        if version >= 13 { journalEnd = try fields.next(\.journalEnd) }
+        if version >= 14 { images = try fields.next(\.images, atMost: MonitorLimits.images) }
+        if version >= 15 { try codeCounts(\.sharedBytes, &fields) }
+        if version >= 16 {
+            wallSeconds = try fields.next(\.wallSeconds)
+            repairs = try fields.next(\.repairs)
+            diskFault = DiskFault(
+                text: try fields.derived(String.self, atMost: MonitorLimits.message) { $0.diskFault?.text ?? "" })
+        }
+        if version >= 17 { conversion = try fields.next(\.conversion?.code).map(ConversionState.init(code:)) }
+        if version >= 18 { classes = try fields.next(\.classes, atMost: MonitorLimits.loadedClasses) }
+        if version >= 19 { try codeCounts(\.replicatedBytes, &fields) }
+        if version >= 20 { try codeCounts(\.codedBytes, &fields) }
+        if version >= 21 { linkFaults = try fields.next(\.linkFaults, atMost: MonitorLimits.slowPeers) }
+        if version >= 22 {
+            latencies = try fields.next(\.latencies)
+            recoveringMembers = try fields.next(\.recoveringMembers, atMost: MapLimits.osds)
+        }
+        if version >= 23 { compression = try fields.next(\.reportedCompression, atMost: MonitorLimits.pools) }
+    }
+
+    /// Reads or writes one count of each PG, for counts that are newer than the encoding of `PGStatistics`.
+    private mutating func codeCounts<Count: WireValue>(
+        _ count: WritableKeyPath<PGStatistics.Counts, Count>, _ fields: inout Fields<Self>
+    ) throws(WireError) {
+        for index in groups.indices {
+            groups[index].counts[keyPath: count] = try fields.derived(Count.self) {
+                $0.groups[index].counts[keyPath: count]
             }
-            statistics.slowWrites = try r.readU32()
-            statistics.oldestWrite = try r.readU32()
-            if version >= 4 { statistics.isFull = try r.readBool() }
-            if version >= 5 {
-                statistics.machine = try r.readOptional { r throws(WireError) in
-                    try r.readString(atMost: MapLimits.name)
-                }
-            }
-            if version >= 6 {
-                statistics.release = try r.readOptional { r throws(WireError) in
-                    try r.readString(atMost: MapLimits.name)
-                }
-            }
-            statistics.takesKey = version >= 7
-            statistics.changesKey = version >= 9
-            if version >= 8 {
-                statistics.performance = try r.readOptional { r throws(WireError) in try OSDPerformance(from: &r) }
-            }
-            if version >= 10 {
-                statistics.pools = try r.readArray(atMost: MonitorLimits.pools) { r throws(WireError) in
-                    PoolTraffic(pool: PoolID(try r.readI64()), traffic: try OSDPerformance.ClientTraffic(from: &r))
-                }
-            }
-            if version >= 11 {
-                statistics.storeLocation = try r.readOptional { r throws(WireError) in try StoreLocation(from: &r) }
-            }
-            if version >= 12 {
-                statistics.reads = try OperationTimes(from: &r)
-                statistics.writes = try OperationTimes(from: &r)
-            }
-            if version >= 13 { statistics.journalEnd = try r.readU64() }
-            if version >= 14 { statistics.images = try r.readBytes(atMost: MonitorLimits.images) }
-            if version >= 15 {
-                for index in statistics.groups.indices { statistics.groups[index].counts.sharedBytes = try r.readU64() }
-            }
-            if version >= 16 {
-                (statistics.wallSeconds, statistics.repairs) = (try r.readU64(), try r.readU64())
-                statistics.diskFault = DiskFault(text: try r.readString(atMost: MonitorLimits.message))
-            }
-            if version >= 17 {
-                statistics.conversion = try r.readOptional { r throws(WireError) in
-                    ConversionState(code: try r.readU8())
-                }
-            }
-            if version >= 18 {
-                statistics.classes = try r.readArray(atMost: MonitorLimits.loadedClasses) { r throws(WireError) in
-                    try LoadedClass(from: &r)
-                }
-            }
-            if version >= 19 {
-                for index in statistics.groups.indices {
-                    statistics.groups[index].counts.replicatedBytes = try r.readU64()
-                }
-            }
-            if version >= 20 {
-                for index in statistics.groups.indices {
-                    statistics.groups[index].counts.codedBytes = try r.readOptional { r throws(WireError) in
-                        try r.readU64()
-                    }
-                }
-            }
-            if version >= 21 {
-                statistics.linkFaults = try r.readArray(atMost: MonitorLimits.slowPeers) { r throws(WireError) in
-                    try LinkFault(from: &r)
-                }
-            }
-            if version >= 22 {
-                statistics.latencies = try r.readOptional { r throws(WireError) in try LatencyReport(from: &r) }
-                statistics.recoveringMembers = try r.readArray(atMost: MapLimits.osds) { r throws(WireError) in
-                    OSDID(try r.readI32())
-                }
-            }
-            if version >= 23 {
-                let entries = try r.readArray(atMost: MonitorLimits.pools) { r throws(WireError) in
-                    (PoolID(try r.readI64()), try CompressionUsage(from: &r))
-                }
-                statistics.compression = Dictionary(entries) { $1 }
-            }
-            return statistics
         }
     }
 
-    public func encode(into writer: inout ByteWriter) {
-        let hasErasureCounts = groups.contains { $0.counts.replicatedBytes > 0 || $0.counts.codedBytes != nil }
-        let newest: UInt8 =
-            if !compression.isEmpty { 23 } else if latencies != nil || !recoveringMembers.isEmpty { 22 } else {
-                !linkFaults.isEmpty ? 21 : hasErasureCounts ? 20 : 18
-            }
-        writer.versioned(!takesKey ? 6 : !changesKey ? 8 : newest, compatible: 3) { w in
-            w.writeI32(id.rawValue)
-            w.writeU64(incarnation)
-            w.writeU32(epoch.rawValue)
-            w.writeU64(capacity)
-            w.writeU64(used)
-            w.writeArray(groups) { $1.encode(into: &$0) }
-            w.writeBool(isWhole)
-            w.writeU64(recoveredObjects)
-            w.writeU64(recoveredBytes)
-            w.writeArray(slowPeers) { w, peer in
-                w.writeI32(peer.osd.rawValue)
-                w.writeU32(peer.milliseconds)
-            }
-            w.writeU32(slowWrites)
-            w.writeU32(oldestWrite)
-            w.writeBool(isFull)
-            w.writeOptional(machine) { $0.writeString($1) }
-            w.writeOptional(release) { $0.writeString($1) }
-            w.writeOptional(performance) { $1.encode(into: &$0) }
-            w.writeArray(pools) { w, pool in
-                w.writeI64(pool.pool.rawValue)
-                pool.traffic.encode(into: &w)
-            }
-            w.writeOptional(storeLocation) { $1.encode(into: &$0) }
-            reads.encode(into: &w)
-            writes.encode(into: &w)
-            w.writeU64(journalEnd)
-            w.writeBytes(images)
-            for pg in groups { w.writeU64(pg.counts.sharedBytes) }
-            w.writeU64(wallSeconds)
-            w.writeU64(repairs)
-            w.writeString(diskFault?.text ?? "")
-            w.writeOptional(conversion) { $0.writeU8($1.code) }
-            w.writeArray(classes) { $1.encode(into: &$0) }
-            guard newest >= 20 else { return }
-            for pg in groups { w.writeU64(pg.counts.replicatedBytes) }
-            for pg in groups { w.writeOptional(pg.counts.codedBytes) { $0.writeU64($1) } }
-            if newest >= 21 { w.writeArray(linkFaults) { $1.encode(into: &$0) } }
-            guard newest >= 22 else { return }
-            w.writeOptional(latencies) { $1.encode(into: &$0) }
-            w.writeArray(recoveringMembers) { $0.writeI32($1.rawValue) }
-            guard newest >= 23 else { return }
-            // Deleted pools may still have data, so there can be more entries than pools.
-            w.writeArray(Array(compression.sorted { $0.key < $1.key }.suffix(MonitorLimits.pools))) { w, entry in
-                w.writeI64(entry.key.rawValue)
-                entry.value.encode(into: &w)
-            }
-        }
+    /// The lowest version, from 18 on, that has all fields in use.
+    private var neededVersion: UInt8 {
+        if !compression.isEmpty { return 23 }
+        if latencies != nil || !recoveringMembers.isEmpty { return 22 }
+        if !linkFaults.isEmpty { return 21 }
+        return groups.contains { $0.counts.replicatedBytes > 0 || $0.counts.codedBytes != nil } ? 20 : 18
+    }
+
+    /// Deleted pools may still have data, so there can be more entries than pools. The newest pools are reported.
+    private var reportedCompression: [PoolID: CompressionUsage] {
+        let newest = Set(compression.keys.sorted().suffix(MonitorLimits.pools))
+        return compression.filter { newest.contains($0.key) }
     }
 }
 
 /// An administrator's command: its words as typed after `nacre`, and options by name.
-public struct CommandRequest: Hashable, Sendable {
+public struct CommandRequest: Hashable, Sendable, WireRecord {
     /// The sender's number for the command; the reply carries the same number.
     public var number: UInt64
     /// The command's words, such as `pool`, `create`.
@@ -431,31 +336,16 @@ public struct CommandRequest: Hashable, Sendable {
         self.input = input
     }
 
-    public init(from reader: inout ByteReader) throws(WireError) {
-        number = try reader.readU64()
-        words = try reader.readArray(atMost: MonitorLimits.words) { r throws(WireError) in
-            try r.readString(atMost: MonitorLimits.word)
-        }
-        let pairs = try reader.readArray(atMost: MonitorLimits.words) { r throws(WireError) in
-            (try r.readString(atMost: MonitorLimits.word), try r.readString(atMost: MonitorLimits.word))
-        }
-        arguments = Dictionary(pairs, uniquingKeysWith: { $1 })
-        input = try reader.readBytes(atMost: MonitorLimits.input)
-    }
-
-    public func encode(into writer: inout ByteWriter) {
-        writer.writeU64(number)
-        writer.writeArray(words) { $0.writeString($1) }
-        writer.writeArray(arguments.sorted { $0.key < $1.key }) { w, pair in
-            w.writeString(pair.key)
-            w.writeString(pair.value)
-        }
-        writer.writeBytes(input)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        number = try fields.next(\.number)
+        words = try fields.next(\.words, atMost: MonitorLimits.words, eachAtMost: MonitorLimits.word)
+        arguments = try fields.words(\.arguments, atMost: MonitorLimits.words)
+        input = try fields.next(\.input, atMost: MonitorLimits.input)
     }
 }
 
 /// The reply to a command.
-public struct CommandReply: Hashable, Sendable {
+public struct CommandReply: Hashable, Sendable, WireRecord {
     public var number: UInt64
     /// 0 or a positive errno: the exit status.
     public var errno: Int32
@@ -471,18 +361,11 @@ public struct CommandReply: Hashable, Sendable {
         self.output = output
     }
 
-    public init(from reader: inout ByteReader) throws(WireError) {
-        number = try reader.readU64()
-        errno = try reader.readI32()
-        message = try reader.readString(atMost: MonitorLimits.message)
-        output = try reader.readBytes(atMost: MonitorLimits.output)
-    }
-
-    public func encode(into writer: inout ByteWriter) {
-        writer.writeU64(number)
-        writer.writeI32(errno)
-        writer.writeString(message)
-        writer.writeBytes(output)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        number = try fields.next(\.number)
+        errno = try fields.next(\.errno)
+        message = try fields.next(\.message, atMost: MonitorLimits.message)
+        output = try fields.next(\.output, atMost: MonitorLimits.output)
     }
 }
 

@@ -1,7 +1,7 @@
 import Wire
 
 /// An OSD's report that a peer has failed. In `failureWithdrawn`, it identifies the report to withdraw.
-public struct OSDFailure: Hashable, Sendable {
+public struct OSDFailure: Hashable, Sendable, WireRecord {
     /// The reporter's reason.
     public enum Evidence: Hashable, Sendable {
         /// Its endpoint refuses connections. The OSD may be alive, behind a firewall or another machine with its address.
@@ -31,23 +31,18 @@ public struct OSDFailure: Hashable, Sendable {
         self.evidence = evidence
     }
 
-    public init(from reader: inout ByteReader) throws(WireError) {
-        reporter = OSDID(try reader.readI32())
-        target = OSDID(try reader.readI32())
-        incarnation = try reader.readU64()
-        let silence = try reader.readU32()
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        reporter = try fields.next(\.reporter)
+        target = try fields.next(\.target)
+        incarnation = try fields.next(\.incarnation)
+        let silence = try fields.next(\.silence)
         evidence = silence == 0 ? .refused : .silent(milliseconds: silence & ~Self.hostBit)
         isHostSilent = silence & Self.hostBit != 0
     }
 
-    public func encode(into writer: inout ByteWriter) {
-        writer.writeI32(reporter.rawValue)
-        writer.writeI32(target.rawValue)
-        writer.writeU64(incarnation)
-        switch evidence {
-        case .refused: writer.writeU32(0)
-        case .silent(let milliseconds):
-            writer.writeU32(min(max(1, milliseconds), ~Self.hostBit) | (isHostSilent ? Self.hostBit : 0))
-        }
+    /// The milliseconds of silence and the host's bit; 0 for a refusal.
+    private var silence: UInt32 {
+        guard case .silent(let milliseconds) = evidence else { return 0 }
+        return min(max(1, milliseconds), ~Self.hostBit) | (isHostSilent ? Self.hostBit : 0)
     }
 }

@@ -2,7 +2,7 @@ import ClusterMap
 import Wire
 
 /// An OSD's performance metrics, which it reports with its statistics.
-public struct OSDPerformance: Hashable, Sendable {
+public struct OSDPerformance: Hashable, Sendable, WireRecord {
     /// The recent commit latency of the OSD's disk in milliseconds; 0 without writes.
     public var commitMilliseconds: UInt32 = 0
     /// The percentage of the last seconds for which the OSD's process was stalled.
@@ -13,7 +13,7 @@ public struct OSDPerformance: Hashable, Sendable {
     public var slowWrites: [SlowWrite] = []
 
     /// Requests of clients and their bytes.
-    public struct ClientTraffic: Hashable, Sendable {
+    public struct ClientTraffic: Hashable, Sendable, WireRecord {
         public var reads: UInt64 = 0
         public var readBytes: UInt64 = 0
         public var writes: UInt64 = 0
@@ -28,18 +28,16 @@ public struct OSDPerformance: Hashable, Sendable {
             writtenBytes &+= other.writtenBytes
         }
 
-        init(from reader: inout ByteReader) throws(WireError) {
-            (reads, readBytes) = (try reader.readU64(), try reader.readU64())
-            (writes, writtenBytes) = (try reader.readU64(), try reader.readU64())
-        }
-
-        func encode(into writer: inout ByteWriter) {
-            for value in [reads, readBytes, writes, writtenBytes] { writer.writeU64(value) }
+        public init(fields: inout Fields<Self>) throws(WireError) {
+            reads = try fields.next(\.reads)
+            readBytes = try fields.next(\.readBytes)
+            writes = try fields.next(\.writes)
+            writtenBytes = try fields.next(\.writtenBytes)
         }
     }
 
     /// A slow write, and why it is slow.
-    public struct SlowWrite: Hashable, Sendable {
+    public struct SlowWrite: Hashable, Sendable, WireRecord {
         /// The write's PG.
         public var group: PGID
         /// How long the write has waited.
@@ -50,32 +48,21 @@ public struct OSDPerformance: Hashable, Sendable {
         public init(group: PGID, seconds: UInt32, waitingFor: [OSDID]) {
             (self.group, self.seconds, self.waitingFor) = (group, seconds, waitingFor)
         }
+
+        public init(fields: inout Fields<Self>) throws(WireError) {
+            group = try fields.next(\.group)
+            seconds = try fields.next(\.seconds)
+            waitingFor = try fields.next(\.waitingFor, atMost: Int(MapLimits.poolSize))
+        }
     }
 
     /// The values of an OSD that has done nothing.
     public init() {}
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        commitMilliseconds = try reader.readU32()
-        stallPercent = try reader.readU8()
-        traffic = try ClientTraffic(from: &reader)
-        slowWrites = try reader.readArray(atMost: MonitorLimits.slowWrites) { r throws(WireError) in
-            SlowWrite(
-                group: try PGID(from: &r), seconds: try r.readU32(),
-                waitingFor: try r.readArray(atMost: Int(MapLimits.poolSize)) { r throws(WireError) in
-                    OSDID(try r.readI32())
-                })
-        }
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        writer.writeU32(commitMilliseconds)
-        writer.writeU8(stallPercent)
-        traffic.encode(into: &writer)
-        writer.writeArray(slowWrites) { w, write in
-            write.group.encode(into: &w)
-            w.writeU32(write.seconds)
-            w.writeArray(write.waitingFor) { $0.writeI32($1.rawValue) }
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        commitMilliseconds = try fields.next(\.commitMilliseconds)
+        stallPercent = try fields.next(\.stallPercent)
+        traffic = try fields.next(\.traffic)
+        slowWrites = try fields.next(\.slowWrites, atMost: MonitorLimits.slowWrites)
     }
 }

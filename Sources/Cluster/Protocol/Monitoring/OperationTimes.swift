@@ -1,7 +1,7 @@
 import Wire
 
 /// How long requests of one kind took, as counters that only grow.
-public struct OperationTimes: Hashable, Sendable {
+public struct OperationTimes: Hashable, Sendable, WireRecord {
     /// The upper bounds of the histogram's buckets, in microseconds. Longer requests go into one further bucket.
     public static let edges: [UInt64] = [
         100, 250, 500, 1000, 2500, 5000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000, 5_000_000,
@@ -26,15 +26,10 @@ public struct OperationTimes: Hashable, Sendable {
         sum &+= time
     }
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        sum = try reader.readU64()
-        let decoded = try reader.readArray(atMost: MonitorLimits.word) { r throws(WireError) in try r.readU64() }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        sum = try fields.next(\.sum)
+        let decoded = try fields.next(\.counts, atMost: MonitorLimits.word)
         // Ignore the counts of a release that uses a different number of histogram buckets.
         if decoded.count == counts.count { counts = decoded }
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        writer.writeU64(sum)
-        writer.writeArray(counts) { $0.writeU64($1) }
     }
 }

@@ -2,7 +2,7 @@ import ClusterMap
 import Wire
 
 /// The state of a placement group, as its primary sees it.
-public struct PGStatistics: Hashable, Sendable {
+public struct PGStatistics: Hashable, Sendable, WireRecord {
     /// The states that administrators know; a PG is in several at once.
     public struct State: OptionSet, Hashable, Sendable {
         /// The bits, as on the wire.
@@ -150,40 +150,22 @@ public struct PGStatistics: Hashable, Sendable {
         self.lastUpdate = lastUpdate
     }
 
-    public init(from reader: inout ByteReader) throws(WireError) {
-        group = try PGID(from: &reader)
-        state = State(rawValue: try reader.readU32())
-        waitingFor = try reader.readArray(atMost: MapLimits.osds) { r throws(WireError) in OSDID(try r.readI32()) }
-        lastUpdate = try Version(from: &reader)
-        interval = Epoch(try reader.readU32())
-        counts.objects = try reader.readU64()
-        counts.bytes = try reader.readU64()
-        counts.copies = try reader.readU64()
-        counts.degraded = try reader.readU64()
-        counts.misplaced = try reader.readU64()
-        counts.unfound = try reader.readU64()
-        scrubErrors = try reader.readU32()
-        inconsistent = try reader.readU32()
-        lastScrub = try reader.readU64()
-        lastDeepScrub = try reader.readU64()
-        trimmed = try SnapIntervals(from: &reader)
-    }
-
-    public func encode(into writer: inout ByteWriter) {
-        group.encode(into: &writer)
-        writer.writeU32(state.rawValue)
-        writer.writeArray(waitingFor) { $0.writeI32($1.rawValue) }
-        lastUpdate.encode(into: &writer)
-        writer.writeU32(interval.rawValue)
-        for value in [
-            counts.objects, counts.bytes, counts.copies, counts.degraded, counts.misplaced, counts.unfound,
-        ] {
-            writer.writeU64(value)
-        }
-        writer.writeU32(scrubErrors)
-        writer.writeU32(inconsistent)
-        writer.writeU64(lastScrub)
-        writer.writeU64(lastDeepScrub)
-        trimmed.encode(into: &writer)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        group = try fields.next(\.group)
+        state = State(rawValue: try fields.next(\.state.rawValue))
+        waitingFor = try fields.next(\.waitingFor, atMost: MapLimits.osds)
+        lastUpdate = try fields.next(\.lastUpdate)
+        interval = try fields.next(\.interval)
+        counts.objects = try fields.next(\.counts.objects)
+        counts.bytes = try fields.next(\.counts.bytes)
+        counts.copies = try fields.next(\.counts.copies)
+        counts.degraded = try fields.next(\.counts.degraded)
+        counts.misplaced = try fields.next(\.counts.misplaced)
+        counts.unfound = try fields.next(\.counts.unfound)
+        scrubErrors = try fields.next(\.scrubErrors)
+        inconsistent = try fields.next(\.inconsistent)
+        lastScrub = try fields.next(\.lastScrub)
+        lastDeepScrub = try fields.next(\.lastDeepScrub)
+        trimmed = try fields.next(\.trimmed)
     }
 }

@@ -1,12 +1,12 @@
 import Wire
 
 /// The progress of a pool's schedules, sent as the input file of the command `schedule report`.
-package struct ScheduleReport: Hashable, Sendable {
+package struct ScheduleReport: Hashable, Sendable, WireRecord {
     package static let words = ["schedule", "report"]
 
     package enum Kind: UInt8, Sendable { case snapshots, purge }
 
-    package struct State: Hashable, Sendable {
+    package struct State: Hashable, Sendable, WireRecord {
         package var kind: Kind
         /// The readable name of the schedule's target.
         package var name: String
@@ -19,6 +19,14 @@ package struct ScheduleReport: Hashable, Sendable {
 
         package init(_ kind: Kind, of name: String, done: UInt64, due: UInt64, problem: String) {
             (self.kind, self.name, self.done, self.due, self.problem) = (kind, name, done, due, problem)
+        }
+
+        package init(fields: inout Fields<Self>) throws(WireError) {
+            kind = try fields.next(\.kind) { _ in "an unknown kind of schedule" }
+            name = try fields.next(\.name, atMost: MonitorLimits.message)
+            done = try fields.next(\.done)
+            due = try fields.next(\.due)
+            problem = try fields.next(\.problem, atMost: MonitorLimits.message)
         }
     }
 
@@ -33,29 +41,8 @@ package struct ScheduleReport: Hashable, Sendable {
         self.states = Array(ordered.prefix(Self.limit))
     }
 
-    package init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        states = try reader.versioned("report of schedules", supported: 1) { r, _ throws(WireError) in
-            try r.readArray(atMost: Self.limit) { r throws(WireError) in
-                guard let kind = Kind(rawValue: try r.readU8()) else { throw WireError("an unknown kind of schedule") }
-                return State(
-                    kind, of: try r.readString(atMost: MonitorLimits.message), done: try r.readU64(),
-                    due: try r.readU64(), problem: try r.readString(atMost: MonitorLimits.message))
-            }
-        }
-    }
-
-    package var encoded: Bytes {
-        .encoding { writer in
-            writer.versioned(1) { w in
-                w.writeArray(states) { w, state in
-                    w.writeU8(state.kind.rawValue)
-                    w.writeString(state.name)
-                    w.writeU64(state.done)
-                    w.writeU64(state.due)
-                    w.writeString(state.problem)
-                }
-            }
-        }
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("report of schedules")
+        states = try fields.next(\.states, atMost: Self.limit)
     }
 }

@@ -1,7 +1,7 @@
 import Wire
 
 /// Where an OSD's store is, so that administrators can find the disk.
-public struct StoreLocation: Hashable, Sendable {
+public struct StoreLocation: Hashable, Sendable, WireRecord {
     /// The directory on the OSD's machine.
     public var directory: String
     /// The name of the underlying block device, such as `sdb1`; empty if the file system has none of its own.
@@ -12,13 +12,8 @@ public struct StoreLocation: Hashable, Sendable {
 
     public init(directory: String, device: String) { (self.directory, self.device) = (directory, device) }
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        directory = try reader.readString(atMost: Self.limit)
-        device = try reader.readString(atMost: Self.limit)
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        writer.writeString(directory)
-        writer.writeString(device)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        directory = try fields.next(\.directory, atMost: Self.limit)
+        device = try fields.next(\.device, atMost: Self.limit)
     }
 }

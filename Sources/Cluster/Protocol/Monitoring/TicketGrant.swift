@@ -2,7 +2,7 @@ import Wire
 
 /// A monitor's reply to a request for tickets. It lets the receiver authenticate to OSDs and, if it is an OSD,
 /// authenticate its peers. The module `Authentication` defines the contents of the bytes.
-public struct TicketGrant: Hashable, Sendable {
+public struct TicketGrant: Hashable, Sendable, WireRecord {
     /// True once every peer must authenticate.
     public var isRequired: Bool
     /// A sealed ticket for OSDs; empty for a receiver that has no key.
@@ -22,22 +22,12 @@ public struct TicketGrant: Hashable, Sendable {
         self.renewal = renewal
     }
 
-    public init(from reader: inout ByteReader) throws(WireError) {
-        self = try reader.versioned("tickets", supported: 1) { r, _ throws(WireError) in
-            TicketGrant(
-                isRequired: try r.readBool(), label: try r.readBytes(atMost: MonitorLimits.ticket),
-                secret: try r.readBytes(atMost: MonitorLimits.ticket),
-                serviceKeys: try r.readBytes(atMost: MonitorLimits.ticket), renewal: try r.readU32())
-        }
-    }
-
-    public func encode(into writer: inout ByteWriter) {
-        writer.versioned(1) { w in
-            w.writeBool(isRequired)
-            w.writeBytes(label)
-            w.writeBytes(secret)
-            w.writeBytes(serviceKeys)
-            w.writeU32(renewal)
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("tickets")
+        isRequired = try fields.next(\.isRequired)
+        label = try fields.next(\.label, atMost: MonitorLimits.ticket)
+        secret = try fields.next(\.secret, atMost: MonitorLimits.ticket)
+        serviceKeys = try fields.next(\.serviceKeys, atMost: MonitorLimits.ticket)
+        renewal = try fields.next(\.renewal)
     }
 }

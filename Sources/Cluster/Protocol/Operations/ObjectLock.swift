@@ -24,7 +24,7 @@ public enum ObjectLock {
     }
 
     /// A holder of a lock.
-    public struct Holder: Hashable, Sendable {
+    public struct Holder: Hashable, Sendable, WireRecord {
         /// The client instance.
         public var client: UInt64
         /// Distinguishes the locks of one client.
@@ -38,6 +38,14 @@ public enum ObjectLock {
         public init(client: UInt64, cookie: Name, expires: UInt64, name: String, description: String) {
             (self.client, self.cookie, self.expires) = (client, cookie, expires)
             (self.name, self.description) = (name, description)
+        }
+
+        public init(fields: inout Fields<Self>) throws(WireError) {
+            client = try fields.next(\.client)
+            cookie = try fields.next(\.cookie, atMost: ObjectLock.textSize)
+            expires = try fields.next(\.expires)
+            name = try fields.next(\.name, atMost: ObjectLock.textSize)
+            description = try fields.next(\.description, atMost: ObjectLock.textSize)
         }
     }
 
@@ -121,63 +129,24 @@ public enum ObjectLock {
     }
 }
 
-extension ObjectLock.State {
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("lock", supported: 1) { r, _ throws(WireError) in
-            var state = ObjectLock.State()
-            state.kind = ObjectLock.Kind(rawValue: try r.readU8())
-            state.tag = try ObjectLock.name(&r)
-            state.holders = try r.readArray(atMost: ObjectLock.holders) { r throws(WireError) in
-                ObjectLock.Holder(
-                    client: try r.readU64(), cookie: try ObjectLock.name(&r), expires: try r.readU64(),
-                    name: try ObjectLock.text(&r), description: try ObjectLock.text(&r))
-            }
-            return state
-        }
-    }
-
-    public var encoded: Bytes {
-        .encoding { writer in
-            writer.versioned(1) { writer in
-                writer.writeU8(kind?.rawValue ?? 0)
-                writer.writeName(tag)
-                writer.writeArray(holders) { writer, holder in
-                    writer.writeU64(holder.client)
-                    writer.writeName(holder.cookie)
-                    writer.writeU64(holder.expires)
-                    writer.writeString(holder.name)
-                    writer.writeString(holder.description)
-                }
-            }
-        }
+extension ObjectLock.State: WireRecord {
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("lock")
+        kind = ObjectLock.Kind(rawValue: try fields.derived(UInt8.self) { $0.kind?.rawValue ?? 0 })
+        tag = try fields.next(\.tag, atMost: ObjectLock.textSize)
+        holders = try fields.next(\.holders, atMost: ObjectLock.holders)
     }
 }
 
-extension ObjectLock.Request {
-    public init(from reader: inout ByteReader) throws(WireError) {
-        name = try ObjectLock.name(&reader)
-        let raw = try reader.readU8()
-        guard let kind = ObjectLock.Kind(rawValue: raw) else { throw WireError("unknown kind of lock \(raw)") }
-        self.kind = kind
-        cookie = try ObjectLock.name(&reader)
-        tag = try ObjectLock.name(&reader)
-        description = try ObjectLock.text(&reader)
-        duration = try reader.readU64()
-        mayRenew = try reader.readBool()
-        mustRenew = try reader.readBool()
-    }
-
-    public var encoded: Bytes {
-        .encoding { writer in
-            writer.writeName(name)
-            writer.writeU8(kind.rawValue)
-            writer.writeName(cookie)
-            writer.writeName(tag)
-            writer.writeString(description)
-            writer.writeU64(duration)
-            writer.writeBool(mayRenew)
-            writer.writeBool(mustRenew)
-        }
+extension ObjectLock.Request: WireRecord {
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        name = try fields.next(\.name, atMost: ObjectLock.textSize)
+        kind = try fields.next(\.kind) { "unknown kind of lock \($0)" }
+        cookie = try fields.next(\.cookie, atMost: ObjectLock.textSize)
+        tag = try fields.next(\.tag, atMost: ObjectLock.textSize)
+        description = try fields.next(\.description, atMost: ObjectLock.textSize)
+        duration = try fields.next(\.duration)
+        mayRenew = try fields.next(\.mayRenew)
+        mustRenew = try fields.next(\.mustRenew)
     }
 }

@@ -123,7 +123,7 @@ public enum ObjectOperation: Sendable, Equatable {
 }
 
 /// A client that watches an object: an entry of `listWatchers`.
-public struct Watcher: Hashable, Sendable {
+public struct Watcher: Hashable, Sendable, WireRecord {
     public var client: UInt64
     public var cookie: UInt64
     /// The client's name for itself: `nbd@host:pid` or similar.
@@ -137,18 +137,11 @@ public struct Watcher: Hashable, Sendable {
         self.timeoutMilliseconds = timeoutMilliseconds
     }
 
-    public init(from reader: inout ByteReader) throws(WireError) {
-        client = try reader.readU64()
-        cookie = try reader.readU64()
-        name = try reader.readString(atMost: OperationLimits.clientName)
-        timeoutMilliseconds = try reader.readU32()
-    }
-
-    public func encode(into writer: inout ByteWriter) {
-        writer.writeU64(client)
-        writer.writeU64(cookie)
-        writer.writeString(name)
-        writer.writeU32(timeoutMilliseconds)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        client = try fields.next(\.client)
+        cookie = try fields.next(\.cookie)
+        name = try fields.next(\.name, atMost: OperationLimits.clientName)
+        timeoutMilliseconds = try fields.next(\.timeoutMilliseconds)
     }
 }
 

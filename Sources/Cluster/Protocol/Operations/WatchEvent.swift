@@ -53,9 +53,9 @@ public struct WatchEvent: Sendable {
 }
 
 /// The output of `ObjectOperation.notify`, when all watchers have answered or the timeout has passed.
-public struct NotifyResult: Hashable, Sendable {
+public struct NotifyResult: Hashable, Sendable, WireRecord {
     /// A watcher's reply.
-    public struct Answer: Hashable, Sendable {
+    public struct Answer: Hashable, Sendable, WireRecord {
         public var client: UInt64
         public var cookie: UInt64
         public var payload: Bytes
@@ -64,6 +64,12 @@ public struct NotifyResult: Hashable, Sendable {
             self.client = client
             self.cookie = cookie
             self.payload = payload
+        }
+
+        public init(fields: inout Fields<Self>) throws(WireError) {
+            client = try fields.next(\.client)
+            cookie = try fields.next(\.cookie)
+            payload = try fields.next(\.payload, atMost: OperationLimits.notification)
         }
     }
 
@@ -76,27 +82,9 @@ public struct NotifyResult: Hashable, Sendable {
         self.missed = missed
     }
 
-    public init(decoding output: Bytes) throws(WireError) {
-        var reader = ByteReader(output)
-        answers = try reader.readArray(atMost: OperationLimits.watchers) { r throws(WireError) in
-            let (client, cookie) = (try r.readU64(), try r.readU64())
-            return Answer(
-                client: client, cookie: cookie, payload: try r.readBytes(atMost: OperationLimits.notification))
-        }
-        missed = try reader.readArray(atMost: OperationLimits.watchers) { r throws(WireError) in
-            try Watcher(from: &r)
-        }
-        try reader.expectEnd()
-    }
-
-    public var encoded: Bytes {
-        .encoding { writer in
-            writer.writeArray(answers) { writer, reply in
-                writer.writeU64(reply.client)
-                writer.writeU64(reply.cookie)
-                writer.writeBytes(reply.payload)
-            }
-            writer.writeArray(missed) { $1.encode(into: &$0) }
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        answers = try fields.next(\.answers, atMost: OperationLimits.watchers)
+        missed = try fields.next(\.missed, atMost: OperationLimits.watchers)
+        try fields.expectEnd()
     }
 }

@@ -2,7 +2,7 @@ import Storage
 import Wire
 
 /// A primary's request for blocks of another OSD's copy.
-public struct BlockRead: Hashable, Sendable {
+public struct BlockRead: Hashable, Sendable, WireRecord {
     /// The answer has the same number.
     package let serial: UInt32
     package let object: ObjectID
@@ -14,19 +14,13 @@ public struct BlockRead: Hashable, Sendable {
         (self.serial, self.object, self.version, self.blocks) = (serial, object, version, blocks)
     }
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        self.init(
-            serial: try reader.readU32(), object: try ObjectID(from: &reader), version: try Version(from: &reader),
-            blocks: try BlockSpan(from: &reader))
-        guard blocks.bytes.count <= ScrubLimits.readSize, blocks.bytes.upperBound <= StorageLimits.objectSize else {
-            throw WireError("a read of blocks is out of range")
-        }
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        writer.writeU32(serial)
-        object.encode(into: &writer)
-        version.encode(into: &writer)
-        blocks.encode(into: &writer)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        serial = try fields.next(\.serial)
+        object = try fields.next(\.object)
+        version = try fields.next(\.version)
+        blocks = try fields.next(\.blocks)
+        try fields.require(
+            blocks.bytes.count <= ScrubLimits.readSize && blocks.bytes.upperBound <= StorageLimits.objectSize,
+            "a read of blocks is out of range")
     }
 }

@@ -2,7 +2,7 @@ import Storage
 import Wire
 
 /// Consecutive blocks of an object.
-public struct BlockSpan: Hashable, Sendable {
+public struct BlockSpan: Hashable, Sendable, WireValue {
     public let first: UInt16
     public let count: UInt16
 
@@ -16,11 +16,11 @@ public struct BlockSpan: Hashable, Sendable {
         self.init(first: UInt16(first), count: start == end ? 0 : UInt16((end + size - 1) / size - first))
     }
 
-    package init(from reader: inout ByteReader) throws(WireError) {
+    public init(from reader: inout ByteReader) throws(WireError) {
         self.init(first: try reader.readU16(), count: try reader.readU16())
     }
 
-    package func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         writer.writeU16(first)
         writer.writeU16(count)
     }

@@ -53,7 +53,7 @@ public struct Heartbeat: Hashable, Sendable {
 
 /// A read lease that a member has granted to another OSD. That OSD may have served reads in an older interval. See
 /// `PGMessage.Body.info`.
-public struct LeasePromise: Hashable, Sendable {
+public struct LeasePromise: Hashable, Sendable, WireRecord {
     /// The lease holder: a primary, or from `FormatLevel` 5 any member. `OSDID.none` stands for a process that was
     /// replaced without proof of its end.
     public var primary: OSDID
@@ -65,13 +65,8 @@ public struct LeasePromise: Hashable, Sendable {
         self.remaining = remaining
     }
 
-    init(from reader: inout ByteReader) throws(WireError) {
-        primary = OSDID(try reader.readI32())
-        remaining = try reader.readU32()
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        writer.writeI32(primary.rawValue)
-        writer.writeU32(remaining)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        primary = try fields.next(\.primary)
+        remaining = try fields.next(\.remaining)
     }
 }

@@ -52,9 +52,9 @@ public struct ScrubErrors: OptionSet, Hashable, Sendable {
 }
 
 /// An object with inconsistent copies, as found by a scrub or a read.
-public struct InconsistentObject: Hashable, Sendable {
+public struct InconsistentObject: Hashable, Sendable, WireRecord {
     /// One copy.
-    public struct Shard: Hashable, Sendable {
+    public struct Shard: Hashable, Sendable, WireRecord {
         /// The OSD that has the copy.
         public var osd: OSDID
         /// What is wrong with the copy; nothing for a copy that verifies.
@@ -66,6 +66,12 @@ public struct InconsistentObject: Hashable, Sendable {
             self.osd = osd
             self.errors = errors
             self.entry = entry
+        }
+
+        public init(fields: inout Fields<Self>) throws(WireError) {
+            osd = try fields.next(\.osd)
+            errors = ScrubErrors(rawValue: try fields.next(\.errors.rawValue))
+            entry = try fields.next(\.entry)
         }
     }
 
@@ -100,41 +106,21 @@ public struct InconsistentObject: Hashable, Sendable {
     /// True when a repair can fix the object.
     public var isRepairable: Bool { good != nil || isUnexpected }
 
-    public init(from reader: inout ByteReader) throws(WireError) {
-        self = try reader.versioned("inconsistent object", supported: 1) { r, _ throws(WireError) in
-            let object = try ObjectID(from: &r)
-            let version = try r.readOptional { r throws(WireError) in try Version(from: &r) }
-            let errors = ScrubErrors(rawValue: try r.readU32())
-            let shards = try r.readArray(atMost: ScrubLimits.shards) { r throws(WireError) in
-                Shard(
-                    osd: OSDID(try r.readI32()), errors: ScrubErrors(rawValue: try r.readU32()),
-                    entry: try r.readOptional { r throws(WireError) in try ScrubEntry(from: &r) })
-            }
-            let good = try r.readOptional { r throws(WireError) in OSDID(try r.readI32()) }
-            return InconsistentObject(
-                object: object, version: version, errors: errors, shards: shards, good: good,
-                isUnexpected: try r.readBool())
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("inconsistent object")
+        object = try fields.next(\.object)
+        version = try fields.next(\.version)
+        errors = ScrubErrors(rawValue: try fields.next(\.errors.rawValue))
+        shards = try fields.derived([Shard].self, atMost: ScrubLimits.shards) {
+            Array($0.shards.prefix(ScrubLimits.shards))
         }
-    }
-
-    public func encode(into writer: inout ByteWriter) {
-        writer.versioned(1) { w in
-            object.encode(into: &w)
-            w.writeOptional(version) { $1.encode(into: &$0) }
-            w.writeU32(errors.rawValue)
-            w.writeArray(shards.prefix(ScrubLimits.shards).map { $0 }) { w, shard in
-                w.writeI32(shard.osd.rawValue)
-                w.writeU32(shard.errors.rawValue)
-                w.writeOptional(shard.entry) { $1.encode(into: &$0) }
-            }
-            w.writeOptional(good) { $0.writeI32($1.rawValue) }
-            w.writeBool(isUnexpected)
-        }
+        good = try fields.next(\.good)
+        isUnexpected = try fields.next(\.isUnexpected)
     }
 }
 
 /// A PG's scrub history, stored durably with the PG by all its members.
-public struct ScrubRecord: Hashable, Sendable {
+public struct ScrubRecord: Hashable, Sendable, WireRecord {
     /// A scrub that went through the whole PG.
     public struct Stamp: Hashable, Sendable {
         /// The PG's newest write when the scrub began.
@@ -175,30 +161,22 @@ public struct ScrubRecord: Hashable, Sendable {
         return joined
     }
 
-    public init(from reader: inout ByteReader) throws(WireError) {
-        self = try reader.versioned("scrub record", supported: 1) { r, _ throws(WireError) in
-            var record = ScrubRecord()
-            record.serial = try r.readU64()
-            record.last = Stamp(version: try Version(from: &r), seconds: try r.readU64())
-            record.lastDeep = Stamp(version: try Version(from: &r), seconds: try r.readU64())
-            record.repaired = try r.readU64()
-            record.unlisted = try r.readU32()
-            guard record.serial < 1 << 62, record.repaired < 1 << 62, record.unlisted < 1 << 30,
-                record.last.seconds < 1 << 40, record.lastDeep.seconds < 1 << 40
-            else { throw WireError("a scrub record with impossible numbers: \(record)") }
-            return record
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("scrub record")
+        serial = try fields.next(\.serial)
+        last.version = try fields.next(\.last.version)
+        last.seconds = try fields.next(\.last.seconds)
+        lastDeep.version = try fields.next(\.lastDeep.version)
+        lastDeep.seconds = try fields.next(\.lastDeep.seconds)
+        repaired = try fields.next(\.repaired)
+        unlisted = try fields.next(\.unlisted)
+        try fields.require(
+            isPossible,
+            "a scrub record with impossible numbers: \(self)")
     }
 
-    public func encode(into writer: inout ByteWriter) {
-        writer.versioned(1) { w in
-            w.writeU64(serial)
-            for stamp in [last, lastDeep] {
-                stamp.version.encode(into: &w)
-                w.writeU64(stamp.seconds)
-            }
-            w.writeU64(repaired)
-            w.writeU32(unlisted)
-        }
+    private var isPossible: Bool {
+        guard serial < 1 << 62, repaired < 1 << 62, unlisted < 1 << 30 else { return false }
+        return max(last.seconds, lastDeep.seconds) < 1 << 40
     }
 }

@@ -60,7 +60,7 @@ public enum PGCommand: Hashable, Sendable {
 }
 
 /// One page of the list of a PG's inconsistent objects.
-public struct InconsistencyListing: Sendable {
+public struct InconsistencyListing: Sendable, WireRecord {
     /// The objects, in storage order.
     public var objects: [InconsistentObject]
     /// True when there are more after the last.
@@ -71,27 +71,17 @@ public struct InconsistencyListing: Sendable {
         self.hasMore = hasMore
     }
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        objects = try reader.readArray(atMost: ScrubLimits.inconsistent) { r throws(WireError) in
-            try InconsistentObject(from: &r)
-        }
-        hasMore = try reader.readBool()
-        try reader.expectEnd()
-    }
-
-    public var encoded: Bytes {
-        .encoding(capacity: 512 * objects.count + 16) { writer in
-            writer.writeArray(objects) { $1.encode(into: &$0) }
-            writer.writeBool(hasMore)
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        objects = try fields.next(\.objects, atMost: ScrubLimits.inconsistent)
+        hasMore = try fields.next(\.hasMore)
+        try fields.expectEnd()
     }
 }
 
 /// The state of a PG, as its primary knows it.
-public struct PGReport: Sendable {
+public struct PGReport: Sendable, WireRecord {
     /// A member of the PG.
-    public struct Member: Hashable, Sendable {
+    public struct Member: Hashable, Sendable, WireRecord {
         /// The member's OSD.
         public var osd: OSDID
         /// The member has all writes up to this version on its disk.
@@ -106,6 +96,13 @@ public struct PGReport: Sendable {
             self.committed = committed
             self.position = position
             self.missing = missing
+        }
+
+        public init(fields: inout Fields<Self>) throws(WireError) {
+            osd = try fields.next(\.osd)
+            committed = try fields.next(\.committed)
+            position = try fields.next(\.position)
+            missing = try fields.next(\.missing)
         }
     }
 
@@ -143,42 +140,16 @@ public struct PGReport: Sendable {
         self.scrub = scrub
     }
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        func osds(_ reader: inout ByteReader) throws(WireError) -> [OSDID] {
-            try reader.readArray(atMost: ScrubLimits.shards) { r throws(WireError) in OSDID(try r.readI32()) }
-        }
-        statistics = try PGStatistics(from: &reader)
-        info = try PGInfo(from: &reader)
-        interval = Epoch(try reader.readU32())
-        up = try osds(&reader)
-        acting = try osds(&reader)
-        phase = try reader.readString(atMost: OperationLimits.clientName)
-        members = try reader.readArray(atMost: 2 * ScrubLimits.shards) { r throws(WireError) in
-            Member(
-                osd: OSDID(try r.readI32()), committed: try Version(from: &r),
-                position: try BackfillPosition(from: &r), missing: try r.readU32())
-        }
-        logEntries = try reader.readU32()
-        scrub = try ScrubRecord(from: &reader)
-        try reader.expectEnd()
-    }
-
-    public var encoded: Bytes {
-        .encoding(capacity: 1024) { writer in
-            statistics.encode(into: &writer)
-            info.encode(into: &writer)
-            writer.writeU32(interval.rawValue)
-            for osds in [up, acting] { writer.writeArray(osds) { $0.writeI32($1.rawValue) } }
-            writer.writeString(String(phase.prefix(64)))
-            writer.writeArray(members) { w, member in
-                w.writeI32(member.osd.rawValue)
-                member.committed.encode(into: &w)
-                member.position.encode(into: &w)
-                w.writeU32(member.missing)
-            }
-            writer.writeU32(logEntries)
-            scrub.encode(into: &writer)
-        }
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        statistics = try fields.next(\.statistics)
+        info = try fields.next(\.info)
+        interval = try fields.next(\.interval)
+        up = try fields.next(\.up, atMost: ScrubLimits.shards)
+        acting = try fields.next(\.acting, atMost: ScrubLimits.shards)
+        phase = try fields.derived(String.self, atMost: OperationLimits.clientName) { String($0.phase.prefix(64)) }
+        members = try fields.next(\.members, atMost: 2 * ScrubLimits.shards)
+        logEntries = try fields.next(\.logEntries)
+        scrub = try fields.next(\.scrub)
+        try fields.expectEnd()
     }
 }

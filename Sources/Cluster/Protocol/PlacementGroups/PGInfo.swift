@@ -2,7 +2,7 @@ import Storage
 import Wire
 
 /// How far a copy is backfilled: completely, or up to some object in storage order.
-public enum BackfillPosition: Hashable, Sendable {
+public enum BackfillPosition: Hashable, Sendable, WireValue {
     /// No object is known to be valid: existing data is compared with a complete copy.
     case nothing
     /// Objects up to this one match the log, except for missing ones. Later objects are not valid yet.
@@ -19,7 +19,7 @@ public enum BackfillPosition: Hashable, Sendable {
         }
     }
 
-    init(from reader: inout ByteReader) throws(WireError) {
+    public init(from reader: inout ByteReader) throws(WireError) {
         switch try reader.readU8() {
         case 0: self = .nothing
         case 1: self = .complete
@@ -28,7 +28,7 @@ public enum BackfillPosition: Hashable, Sendable {
         }
     }
 
-    func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         switch self {
         case .nothing: writer.writeU8(0)
         case .complete: writer.writeU8(1)
@@ -40,7 +40,7 @@ public enum BackfillPosition: Hashable, Sendable {
 }
 
 /// What a member knows of its copy of a placement group, kept durably with the PG and compared in peering.
-public struct PGInfo: Hashable, Sendable {
+public struct PGInfo: Hashable, Sendable, WireValue {
     public var group: PGID
     /// Version of the newest entry in the log.
     public var lastUpdate: Version
@@ -115,7 +115,7 @@ public struct PGInfo: Hashable, Sendable {
 }
 
 /// An object that a copy lacks: which version it should have, and which it has (zero for none).
-public struct MissingObject: Hashable, Sendable {
+public struct MissingObject: Hashable, Sendable, WireRecord {
     public var object: ObjectID
     public var need: Version
     public var have: Version
@@ -126,16 +126,10 @@ public struct MissingObject: Hashable, Sendable {
         self.have = have
     }
 
-    public init(from reader: inout ByteReader) throws(WireError) {
-        object = try ObjectID(from: &reader)
-        need = try Version(from: &reader)
-        have = try Version(from: &reader)
-    }
-
-    public func encode(into writer: inout ByteWriter) {
-        object.encode(into: &writer)
-        need.encode(into: &writer)
-        have.encode(into: &writer)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        object = try fields.next(\.object)
+        need = try fields.next(\.need)
+        have = try fields.next(\.have)
     }
 }
 

@@ -3,7 +3,7 @@ import Wire
 
 /// Checksums over an object's attributes and over its omap. Every change of the object updates them in its info, so
 /// that each copy can check its metadata by itself.
-public struct MetadataDigests: Hashable, Sendable {
+public struct MetadataDigests: Hashable, Sendable, WireValue {
     /// The digest of the attributes, excluding the object info.
     public var attributes: UInt32
     /// The digest of the omap.
@@ -29,7 +29,7 @@ public struct MetadataDigests: Hashable, Sendable {
 }
 
 /// A scrub map entry: the state of an object in one copy.
-public struct ScrubEntry: Hashable, Sendable {
+public struct ScrubEntry: Hashable, Sendable, WireRecord {
     /// The state of the copy's own object info.
     public enum Info: Hashable, Sendable {
         /// There is no object info: the object was only partly pushed, or has never been written.
@@ -68,24 +68,28 @@ public struct ScrubEntry: Hashable, Sendable {
         if case .known(let version, _) = info { version } else { nil }
     }
 
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        object = try fields.next(\.object)
+        size = try fields.next(\.size)
+        info = try fields.next(\.info)
+        found = try fields.next(\.found)
+        data = try fields.next(\.data)
+        isUnreadable = try fields.next(\.isUnreadable)
+    }
+}
+
+extension ScrubEntry.Info: WireValue {
     public init(from reader: inout ByteReader) throws(WireError) {
-        object = try ObjectID(from: &reader)
-        size = try reader.readU64()
         switch try reader.readU8() {
-        case 0: info = .none
-        case 1: info = .corrupt
-        case 2: info = .known(try Version(from: &reader), try MetadataDigests(from: &reader))
+        case 0: self = .none
+        case 1: self = .corrupt
+        case 2: self = .known(try Version(from: &reader), try MetadataDigests(from: &reader))
         case let other: throw WireError("unknown kind of object info \(other)")
         }
-        found = try MetadataDigests(from: &reader)
-        data = try reader.readOptional { r throws(WireError) in try r.readU32() }
-        isUnreadable = try reader.readBool()
     }
 
     public func encode(into writer: inout ByteWriter) {
-        object.encode(into: &writer)
-        writer.writeU64(size)
-        switch info {
+        switch self {
         case .none: writer.writeU8(0)
         case .corrupt: writer.writeU8(1)
         case .known(let version, let digests):
@@ -93,9 +97,6 @@ public struct ScrubEntry: Hashable, Sendable {
             version.encode(into: &writer)
             digests.encode(into: &writer)
         }
-        found.encode(into: &writer)
-        writer.writeOptional(data) { $0.writeU32($1) }
-        writer.writeBool(isUnreadable)
     }
 }
 

@@ -2,7 +2,7 @@ import Storage
 import Wire
 
 /// An object whose required version, according to the PG's log, is on no reachable OSD.
-public struct UnfoundObject: Hashable, Sendable {
+public struct UnfoundObject: Hashable, Sendable, WireRecord {
     public var object: ObjectID
     /// The version that is needed.
     public var need: Version
@@ -24,25 +24,17 @@ public struct UnfoundObject: Hashable, Sendable {
         self.holders = holders
     }
 
-    public init(from reader: inout ByteReader) throws(WireError) {
-        object = try ObjectID(from: &reader)
-        need = try Version(from: &reader)
-        have = try Version(from: &reader)
-        holder = OSDID(try reader.readI32())
-        holders = try OSDID.readOSDs(from: &reader)
-    }
-
-    public func encode(into writer: inout ByteWriter) {
-        object.encode(into: &writer)
-        need.encode(into: &writer)
-        have.encode(into: &writer)
-        writer.writeI32(holder.rawValue)
-        OSDID.encode(holders, into: &writer)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        object = try fields.next(\.object)
+        need = try fields.next(\.need)
+        have = try fields.next(\.have)
+        holder = try fields.next(\.holder)
+        holders = try fields.next(\.holders, read: OSDID.readOSDs) { OSDID.encode($1, into: &$0) }
     }
 }
 
 /// One page of the list of a PG's unfound objects.
-public struct UnfoundListing: Hashable, Sendable {
+public struct UnfoundListing: Hashable, Sendable, WireRecord {
     /// The objects, in storage order.
     public var objects: [UnfoundObject]
     /// True when there are more after the last.
@@ -53,28 +45,15 @@ public struct UnfoundListing: Hashable, Sendable {
         self.hasMore = hasMore
     }
 
-    public init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        objects = try reader.readArray(atMost: UnfoundLimits.listing) { r throws(WireError) in
-            try UnfoundObject(from: &r)
+    public init(fields: inout Fields<Self>) throws(WireError) {
+        objects = try fields.next(\.objects, atMost: UnfoundLimits.listing)
+        hasMore = try fields.next(\.hasMore)
+        // Only clusters with `ClusterFeature.lostBlocks` know such blocks.
+        let hasBlocks = objects.contains { !$0.unreadable.isEmpty }
+        for index in objects.indices where fields.continues(if: { _ in hasBlocks }) {
+            objects[index].unreadable = try fields.next(\.objects[index].unreadable, atMost: PGLimits.objectRanges)
         }
-        hasMore = try reader.readBool()
-        for index in objects.indices where reader.remaining > 0 {
-            objects[index].unreadable = try reader.readArray(atMost: PGLimits.objectRanges) { r throws(WireError) in
-                try BlockSpan(from: &r)
-            }
-        }
-        try reader.expectEnd()
-    }
-
-    public var encoded: Bytes {
-        .encoding(capacity: 128 * objects.count + 16) { writer in
-            writer.writeArray(objects) { $1.encode(into: &$0) }
-            writer.writeBool(hasMore)
-            // Only clusters with `ClusterFeature.lostBlocks` know such blocks.
-            guard objects.contains(where: { !$0.unreadable.isEmpty }) else { return }
-            for object in objects { writer.writeArray(object.unreadable) { $1.encode(into: &$0) } }
-        }
+        try fields.expectEnd()
     }
 }
 

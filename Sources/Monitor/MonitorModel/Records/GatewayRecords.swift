@@ -82,26 +82,12 @@ extension MapDraft {
     }
 }
 
-extension GatewayRecord {
-    fileprivate var encoded: Bytes {
-        Bytes.encoding { writer in
-            writer.versioned(1) { w in
-                w.writeArray(addresses) { $0.writeString($1) }
-                w.writeString(entity)
-                w.writeU32(keyMark)
-                w.writeU64(silentSince)
-            }
-        }
-    }
-
-    fileprivate init(decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("gateway", supported: 1) { r, _ throws(WireError) in
-            GatewayRecord(
-                addresses: try r.readArray(atMost: MonitorBounds.records) { r throws(WireError) in
-                    try r.readString(atMost: MonitorBounds.record)
-                }, entity: try r.readString(atMost: MonitorBounds.record), keyMark: try r.readU32(),
-                silentSince: try r.readU64())
-        }
+extension GatewayRecord: WireRecord {
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("gateway")
+        addresses = try fields.next(\.addresses, atMost: MonitorBounds.records, eachAtMost: MonitorBounds.record)
+        entity = try fields.next(\.entity, atMost: MonitorBounds.record)
+        keyMark = try fields.next(\.keyMark)
+        silentSince = try fields.next(\.silentSince)
     }
 }

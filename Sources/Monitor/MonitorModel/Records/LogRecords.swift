@@ -87,36 +87,25 @@ extension MonitorRecords {
     }
 }
 
-extension LogLine {
-    fileprivate var encoded: Bytes {
+extension LogLine: WireRecord {
+    package init(fields: inout Fields<Self>) throws(WireError) {
         // Only lines from level 11 on have the fields of version 2.
-        let version: UInt8 = user == nil && pool == nil ? 1 : 2
-        return Bytes.encoding { writer in
-            writer.versioned(version) { w in
-                w.writeU64(seconds)
-                w.writeString(monitor)
-                w.writeU8(level.rawValue)
-                w.writeString(text)
-                guard version >= 2 else { return }
-                w.writeOptional(user) { $0.writeString($1) }
-                w.writeOptional(pool) { $0.writeI64($1.rawValue) }
-                w.writeOptional(namespace) { $0.writeName($1) }
-            }
+        let version = try fields.versioned("log line", supported: 2) {
+            .skippable($0.user == nil && $0.pool == nil ? 1 : 2)
         }
+        seconds = try fields.next(\.seconds)
+        monitor = try fields.next(\.monitor, atMost: MonitorBounds.name)
+        level = Level(rawValue: try fields.next(\.level.rawValue)) ?? .info
+        text = try fields.next(\.text, atMost: MonitorBounds.record)
+        guard version >= 2 else { return }
+        user = try fields.next(\.user, atMost: MonitorBounds.record)
+        pool = try fields.next(\.pool)
+        namespace = try fields.next(\.namespace, atMost: MonitorBounds.record)
     }
 
+    /// The number is not stored with the line.
     fileprivate init(decoding bytes: Bytes, number: UInt64) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("log line", supported: 2) { r, version throws(WireError) in
-            var line = LogLine(
-                seconds: try r.readU64(), monitor: try r.readString(atMost: MonitorBounds.name),
-                level: Level(rawValue: try r.readU8()) ?? .info, text: try r.readString(atMost: MonitorBounds.record),
-                number: number)
-            guard version >= 2 else { return line }
-            line.user = try r.readOptional { r throws(WireError) in try r.readString(atMost: MonitorBounds.record) }
-            line.pool = try r.readOptional { r throws(WireError) in PoolID(try r.readI64()) }
-            line.namespace = try r.readOptional { r throws(WireError) in try r.readName(atMost: MonitorBounds.record) }
-            return line
-        }
+        try self.init(decoding: bytes)
+        self.number = number
     }
 }

@@ -48,24 +48,19 @@ extension MapDraft {
     }
 }
 
-extension HealthMute {
-    fileprivate var encoded: Bytes {
-        Bytes.encoding { writer in
-            writer.versioned(1) { w in
-                w.writeU64(end)
-                w.writeBool(isSticky)
-                w.writeString(summary)
-                w.writeU64(count)
-            }
-        }
+extension HealthMute: WireRecord {
+    package init(fields: inout Fields<Self>) throws(WireError) {
+        try fields.versioned("mute")
+        code = ""
+        end = try fields.next(\.end)
+        isSticky = try fields.next(\.isSticky)
+        summary = try fields.next(\.summary, atMost: MonitorBounds.record)
+        count = try fields.next(\.count)
     }
 
+    /// The code is in the record's key.
     fileprivate init(_ code: String, decoding bytes: Bytes) throws(WireError) {
-        var reader = ByteReader(bytes)
-        self = try reader.versioned("mute", supported: 1) { r, _ throws(WireError) in
-            HealthMute(
-                code: code, end: try r.readU64(), isSticky: try r.readBool(),
-                summary: try r.readString(atMost: MonitorBounds.record), count: try r.readU64())
-        }
+        try self.init(decoding: bytes)
+        self.code = code
     }
 }

@@ -108,7 +108,8 @@ final class Resharder: Sendable {
     ) async throws(S3Error) -> ReshapeResult {
         var change = change
         change.new.changes = change.old.changes + 1
-        let call = ClassCall(IndexShardRequest.className, IndexShardReshape.method, input: change.input, changes: true)
+        let call = ClassCall(
+            IndexShardRequest.className, IndexShardReshape.method, input: change.encoded, changes: true)
         // This must work in a full cluster, because shards are merged before a bucket can be removed.
         let steps: [ObjectOperation] =
             [.tryWhenFull, .assertExists] + (rows.isEmpty ? [] : [.setOmap(entries: rows)]) + [.call(call)]
