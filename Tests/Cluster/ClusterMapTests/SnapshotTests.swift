@@ -60,6 +60,19 @@ import Wire
         #expect((try? decode([(1, 2), (4, 4)]))?.description == "1-2,4")
     }
 
+    @Test func hugeRunBeyondTheSequenceIsRejected() {
+        let bytes = Bytes.encoding { writer in
+            writer.writeU64(1)
+            writer.writeU32(1)
+            writer.writeU64(1)
+            writer.writeU64(SnapID.last.rawValue)
+            writer.writeU32(0)
+        }
+        #expect(throws: WireError("snapshots up to 1, removed 1-\(SnapID.last), trimming ")) {
+            try PoolSnapshots(decoding: bytes)
+        }
+    }
+
     @Test func snapshotIDsAreNotReusedOrTrimmedTwice() throws {
         var snapshots = PoolSnapshots()
         let made = [snapshots.create(), snapshots.create()]

@@ -133,6 +133,7 @@ public struct SnapIntervals: Hashable, Sendable, WireValue {
 extension SnapIntervals: CustomStringConvertible {
     /// The runs as people write them: `1-3,7`.
     public var description: String {
-        runs.map { $0.count == 1 ? "\($0.lowerBound)" : "\($0.lowerBound)-\($0.upperBound)" }.joined(separator: ",")
+        runs.map { $0.lowerBound == $0.upperBound ? "\($0.lowerBound)" : "\($0.lowerBound)-\($0.upperBound)" }
+            .joined(separator: ",")
     }
 }
