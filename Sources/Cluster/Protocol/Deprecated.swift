@@ -7,3 +7,6 @@ extension DaemonOption {
     @available(*, deprecated, renamed: "recoveriesWithClients")
     public static var recoveriesBesideClients: DaemonOption { recoveriesWithClients }
 }
+
+@available(*, deprecated, renamed: "PushPermissions")
+public typealias PushRights = PushPermissions

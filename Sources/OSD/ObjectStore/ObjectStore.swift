@@ -55,7 +55,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     let workingSet: WorkingSet<Device, Keys>
     let reader: DataReader<Device>
     let coalescing: CoalescingPlanner<Device, Keys>
-    let resharing: ResharingPlanner<Device, Keys>
+    let deduplicator: SnapshotDeduplicator<Device, Keys>
     let estimator: SpaceEstimator<Device, Keys>
     let rewriter: Rewriter<Device, Keys>
     let throttle: WriteThrottle<Device, Keys>
@@ -117,7 +117,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
             device: device, geometry: geometry, buffers: buffers, cache: cache, recent: recent, writeback: writeback)
         coalescing = CoalescingPlanner(
             geometry: geometry, metadata: metadata, allocator: allocator, workingSet: workingSet)
-        resharing = ResharingPlanner(geometry: geometry, buffers: buffers, workingSet: workingSet)
+        deduplicator = SnapshotDeduplicator(geometry: geometry, buffers: buffers, workingSet: workingSet)
         estimator = SpaceEstimator(allocator: allocator, workingSet: workingSet)
         rewriter = Rewriter(
             device: device, geometry: geometry, metadata: metadata, allocator: allocator, workingSet: workingSet,
@@ -340,7 +340,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     func advancePendingWork() {
         advanceConversion()
         advanceCoalescing()
-        advanceResharing()
+        advanceDeduplication()
         if rewriter.isActive { advanceRewriting() }
         // A transaction that has failed half-way must not be written.
         guard stopReason == nil else { return }

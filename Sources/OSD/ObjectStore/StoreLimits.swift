@@ -102,10 +102,10 @@ public enum StoreLimits {
         min(32, largestTransaction(journal: journal) / blockSize - (blocksPerUnit - 1))
     }
 
-    /// Resharing steps per turn, the units that one step reads, and the most versions that wait to be compared.
-    static let resharingStepsPerTurn = 8
-    static let unitsPerResharingStep = 8
-    static let maxResharingJobs = 16384
+    /// Deduplication steps per turn, the units that one step reads, and the most versions that wait to be compared.
+    static let deduplicationStepsPerTurn = 8
+    static let unitsPerDeduplicationStep = 8
+    static let maxDeduplicationJobs = 16384
 
     /// Up to this many units of an object are looked up by their keys, more by a scan.
     static let maxPointLookups = 2

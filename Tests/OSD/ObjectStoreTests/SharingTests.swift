@@ -4,7 +4,7 @@ import Storage
 import Testing
 import Wire
 
-/// Block sharing between object versions: deltas, the space that writes need, and resharing of copies.
+/// Block sharing between object versions: deltas, the space that writes need, and deduplication of copies.
 @Suite struct SharingTests {
     private let head = ObjectID(pool: PoolID(1), hash: 5, name: ObjectName("disk"))
     private let unit = UInt64(StoreLimits.unitSize)
@@ -21,7 +21,7 @@ import Wire
         throws
     {
         harness.store.shareEqualUnits(of: version, with: older, in: ranges)
-        repeat { try harness.settle() } while harness.store.isResharing
+        repeat { try harness.settle() } while harness.store.isDeduplicating
     }
 
     @Test func deltaListsBlocksNotSharedWithClosestVersion() throws {

@@ -19,15 +19,15 @@ public struct PushBase: Hashable, Sendable {
 }
 
 /// The permissions that the primary grants to the receiver of a push.
-public struct PushRights: OptionSet, Sendable {
+public struct PushPermissions: OptionSet, Sendable {
     public let rawValue: UInt8
 
     public init(rawValue: UInt8) { self.rawValue = rawValue }
 
     /// Clients cannot use the object without this copy, so it may take the store's reserve.
-    public static let reserve = PushRights(rawValue: 1)
+    public static let reserve = PushPermissions(rawValue: 1)
     /// A deep scrub has read the other versions, so they may be the base for a damaged one.
-    public static let repairFromBase = PushRights(rawValue: 2)
+    public static let repairFromBase = PushPermissions(rawValue: 2)
 }
 
 /// The primary's information about the receiver of a push. The sender builds its plan from these options.
@@ -36,12 +36,12 @@ public struct PushOptions: Sendable {
     public var clones: [PushBase] = []
     /// An outdated copy that the receiver has, and the ranges in which the log says that the pushed version differs.
     public var outdated: (base: PushBase, changed: [Range<UInt64>])?
-    public var rights: PushRights
+    public var rights: PushPermissions
 
-    public init(rights: PushRights) { self.rights = rights }
+    public init(rights: PushPermissions) { self.rights = rights }
 
     init(from reader: inout ByteReader) throws(WireError) {
-        rights = PushRights(rawValue: try reader.readU8())
+        rights = PushPermissions(rawValue: try reader.readU8())
         clones = try reader.readArray(atMost: PGLimits.baseCandidates) { r throws(WireError) in try PushBase(from: &r) }
         outdated = try reader.readOptional { r throws(WireError) in
             (base: try PushBase(from: &r), changed: try r.readObjectRanges())
@@ -64,16 +64,16 @@ public struct PushPlan: Sendable {
     public var base: PushBase?
     /// The units that get data.
     public var units: [Range<UInt64>]
-    public var rights: PushRights
+    public var rights: PushPermissions
 
-    public init(base: PushBase?, units: [Range<UInt64>], rights: PushRights) {
+    public init(base: PushBase?, units: [Range<UInt64>], rights: PushPermissions) {
         (self.base, self.units, self.rights) = (base, units, rights)
     }
 
     init(from reader: inout ByteReader) throws(WireError) {
         base = try reader.readOptional { r throws(WireError) in try PushBase(from: &r) }
         units = try reader.readObjectRanges()
-        rights = PushRights(rawValue: try reader.readU8())
+        rights = PushPermissions(rawValue: try reader.readU8())
     }
 
     func encode(into writer: inout ByteWriter) {

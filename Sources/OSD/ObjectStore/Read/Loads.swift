@@ -8,7 +8,7 @@ final class Load {
         case owner(StoreNeed, token: UInt64)
         case read(ReadOperation)
         case coalescing
-        case resharing
+        case deduplication
         case rewriting
     }
 

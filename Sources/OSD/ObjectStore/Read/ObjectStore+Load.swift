@@ -44,8 +44,8 @@ extension ObjectStore {
             _ = try workingSet.checkOrPrefetch(read.object, offset: read.offset, length: UInt64(read.length), load)
         case .coalescing:
             try runCoalescingStep(with: load)
-        case .resharing:
-            try runResharingStep(with: load)
+        case .deduplication:
+            try runDeduplicationStep(with: load)
         case .rewriting:
             try rewriter.planStep(with: load)
         }
@@ -66,7 +66,7 @@ extension ObjectStore {
         case .read(let read):
             startRead(read)
             workingSet.release(load)
-        case .coalescing, .resharing, .rewriting:
+        case .coalescing, .deduplication, .rewriting:
             workingSet.release(load)
         }
     }

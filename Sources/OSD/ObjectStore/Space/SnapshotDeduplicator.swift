@@ -9,11 +9,11 @@ import Wire
 /// Checksums only choose the units to read. A unit is shared if all its bytes are equal, and both copies verify. Each
 /// step is one internal transaction, and is planned anew after each load.
 /// The queue is not stored, because the next deep scrub fills it again.
-final class ResharingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
+final class SnapshotDeduplicator<Device: BlockDevice, Keys: KeyValueStore> {
     private let geometry: StoreGeometry
     private let buffers: BufferPool
     private let workingSet: WorkingSet<Device, Keys>
-    private var jobs = Deque<ResharingJob>()
+    private var jobs = Deque<DeduplicationJob>()
     /// True while the first job waits for a load.
     private(set) var isLoading = false
 
@@ -30,12 +30,12 @@ final class ResharingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
             let first = Int((range.lowerBound + size - 1) / size)
             return first..<max(first, Int(range.upperBound / size))
         }
-        let job = ResharingJob(version: version, older: older, units: RangeSet(units))
-        if !job.units.isEmpty, jobs.count < StoreLimits.maxResharingJobs { jobs.append(job) }
+        let job = DeduplicationJob(version: version, older: older, units: RangeSet(units))
+        if !job.units.isEmpty, jobs.count < StoreLimits.maxDeduplicationJobs { jobs.append(job) }
     }
 
     /// The next step of the first job; nil if there is no job, or the load must complete first.
-    func nextStep(with load: Load) throws(StoreError) -> ResharingStep? {
+    func nextStep(with load: Load) throws(StoreError) -> DeduplicationStep? {
         defer { isLoading = load.outstanding > 0 }
         guard let job = jobs.first else { return nil }
         let loaded = (
@@ -45,18 +45,18 @@ final class ResharingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
         guard let version = loaded.0, let older = loaded.1 else { return nil }
         let indices = job.units.ranges.flatMap { $0.clamped(to: 0..<version.unitCount) }
         let candidates = indices.filter { mayBeCopy($0, of: version, from: older) }
-        let step = candidates.prefix(StoreLimits.unitsPerResharingStep)
+        let step = candidates.prefix(StoreLimits.unitsPerDeduplicationStep)
         for unit in step.flatMap({ [version.unit($0), older.unit($0)] }) {
             if let unit { _ = workingSet.checkOrPrefetch(blocks: unit.present, of: unit, load) }
         }
         guard load.outstanding == 0 else { return nil }
         let copies = step.filter { isIdenticalUnit($0, of: version, from: older) }
-        return ResharingStep(
+        return DeduplicationStep(
             version: version, older: older, copies: copies, next: candidates.dropFirst(step.count).first)
     }
 
     /// Records that the step was applied.
-    func finish(_ step: ResharingStep) {
+    func finish(_ step: DeduplicationStep) {
         if let next = step.next { jobs[0].units.remove(contentsOf: 0..<next) } else { jobs.removeFirst() }
     }
 
@@ -99,14 +99,14 @@ final class ResharingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
     }
 }
 
-struct ResharingJob {
+struct DeduplicationJob {
     let version: ObjectID
     let older: ObjectID
     /// The indices of the units that are still to be compared.
     var units: RangeSet<Int>
 }
 
-struct ResharingStep {
+struct DeduplicationStep {
     let version: CachedObject
     let older: CachedObject
     /// The indices of the units that are identical in both versions.

@@ -2,24 +2,24 @@ import KeyValueStore
 import Storage
 import Wire
 
-/// Applies the steps of `ResharingPlanner`.
+/// Applies the steps of `SnapshotDeduplicator`.
 extension ObjectStore {
     /// True while units are being compared.
-    public var isResharing: Bool { !resharing.isIdle }
+    public var isDeduplicating: Bool { !deduplicator.isIdle }
 
     /// In the background, replaces the object's units that lie within `ranges` by equal ones of an older version.
     public func shareEqualUnits(of version: ObjectID, with older: ObjectID, in ranges: [Range<UInt64>]) {
         guard allocator.conversion.hasNewVersion, version != older else { return }
-        resharing.scheduleComparison(version, older: older, in: ranges)
+        deduplicator.scheduleComparison(version, older: older, in: ranges)
     }
 
     @inline(__always)
-    func advanceResharing() { if isResharing { takeResharingSteps() } }
+    func advanceDeduplication() { if isDeduplicating { takeDeduplicationSteps() } }
 
-    private func takeResharingSteps() {
+    private func takeDeduplicationSteps() {
         do throws(StoreError) {
-            for _ in 0..<StoreLimits.resharingStepsPerTurn where isResharing && !resharing.isLoading {
-                _ = try startLoad(Load(.resharing))
+            for _ in 0..<StoreLimits.deduplicationStepsPerTurn where isDeduplicating && !deduplicator.isLoading {
+                _ = try startLoad(Load(.deduplication))
             }
         } catch {
             stop(error)
@@ -27,10 +27,10 @@ extension ObjectStore {
     }
 
     /// Runs the next step of the first job, unless data must be loaded first.
-    func runResharingStep(with load: Load) throws(StoreError) {
-        guard let step = try resharing.nextStep(with: load) else { return }
+    func runDeduplicationStep(with load: Load) throws(StoreError) {
+        guard let step = try deduplicator.nextStep(with: load) else { return }
         if !step.copies.isEmpty { try shareUnits(step.copies, of: step.version, with: step.older) }
-        resharing.finish(step)
+        deduplicator.finish(step)
     }
 
     private func shareUnits(_ indices: [Int], of version: CachedObject, with older: CachedObject) throws(StoreError) {
