@@ -7,7 +7,7 @@ import Wire
 ///
 /// A method that changes the copy returns the operations that have to be stored with the change, and has no other side
 /// effects.
-struct LocalCopy {
+final class LocalCopy {
     /// The state of the copy. Its last update, log tail and count of missing objects match the log and `missing`.
     private(set) var info: PGInfo
     /// The newest operations, and the requests that made them.
@@ -21,14 +21,18 @@ struct LocalCopy {
 
     private var pg: PGID { info.group }
 
-    /// The copy of a member that has nothing yet.
     init(of pg: PGID, cutAt epoch: Epoch) { info = PGInfo(group: pg, cutAt: epoch) }
 
-    /// The copy as it is stored; nil when there is none.
+    /// Becomes the copy of a member that has nothing.
+    func reset(of pg: PGID, cutAt epoch: Epoch) {
+        (info, log, missing, committedThrough, arriving) = (PGInfo(group: pg, cutAt: epoch), PGLog(), [:], .zero, [:])
+    }
+
+    /// Reads the copy from the store. False when there is none.
     ///
     /// - Parameter keys: the PG's keys in a range, in order.
-    init?(stored keys: (_ from: Bytes, _ to: Bytes) -> [KeyValue]) throws(WireError) {
-        guard let first = keys(PGKeys.info, PGKeys.logStart).first else { return nil }
+    func load(from keys: (_ from: Bytes, _ to: Bytes) -> [KeyValue]) throws(WireError) -> Bool {
+        guard let first = keys(PGKeys.info, PGKeys.logStart).first else { return false }
         var reader = ByteReader(first.value)
         info = try PGInfo(from: &reader)
         log = PGLog(tail: info.logTail)
@@ -45,11 +49,12 @@ struct LocalCopy {
             let missingItem = try MissingObject(from: &reader)
             missing[missingItem.object] = missingItem
         }
+        return true
     }
 
     /// Call this once all keys were read without a store error. Each write stores its log entry, but the info is only
     /// stored with other changes, so it may be older than the log.
-    mutating func reconcileInfoWithLog() {
+    func reconcileInfoWithLog() {
         precondition(
             log.head >= info.lastUpdate, "PG \(pg): log ends at \(log.head), info says \(info.lastUpdate)")
         info.lastUpdate = log.head
@@ -72,16 +77,16 @@ struct LocalCopy {
     var infoUpdate: Transaction.Operation { .setPGKeys(pg, entries: [PGKeys.entry(info)]) }
 
     /// Everything up to a version is durable.
-    mutating func markCommitted(through version: Version) { committedThrough = version }
+    func markCommitted(through version: Version) { committedThrough = version }
 
     /// Forgets all incoming pushes at the end of an interval, because their remaining parts will not arrive.
-    mutating func endInterval() { arriving.removeAll() }
+    func endInterval() { arriving.removeAll() }
 
     // MARK: The log
 
     /// Logs entries in the transaction that makes the changes they describe.
     @inline(__always)
-    mutating func append(_ entries: some Collection<LogEntry>, to transaction: inout Transaction) {
+    func append(_ entries: some Collection<LogEntry>, to transaction: inout Transaction) {
         for entry in entries {
             append(entry)
             if let before = transaction.logEntry {
@@ -92,14 +97,14 @@ struct LocalCopy {
     }
 
     /// Logs an entry that the caller stores.
-    mutating func append(_ entry: LogEntry) {
+    func append(_ entry: LogEntry) {
         log.append(entry)
         info.lastUpdate = entry.version
     }
 
     /// Trims the log; the caller has to store the info, too. The trimmed entries' requests are kept longer, to detect
     /// duplicates.
-    mutating func trimLog(to version: Version, requestsKept: Int) -> [Transaction.Operation] {
+    func trimLog(to version: Version, requestsKept: Int) -> [Transaction.Operation] {
         let (added, dropped) = log.trim(to: version, requestsKept: requestsKept)
         info.logTail = log.tail
         var steps: [Transaction.Operation] = [
@@ -111,13 +116,13 @@ struct LocalCopy {
     }
 
     /// Adds dups: requests that are older than the log's tail.
-    mutating func addDups(_ batch: PGLog.DupBatch) -> Transaction.Operation {
+    func addDups(_ batch: PGLog.DupBatch) -> Transaction.Operation {
         log.remember(batch)
         return .setPGKeys(pg, entries: [PGKeys.entry(batch)])
     }
 
     /// Adopts the authoritative history; the caller has to store the info, too.
-    mutating func applyActivation(_ activation: Activation) -> [Transaction.Operation] {
+    func applyActivation(_ activation: Activation) -> [Transaction.Operation] {
         var steps: [Transaction.Operation] = []
         var keys: [KeyValue] = []
         if activation.info.lastBackfill == .nothing {
@@ -152,30 +157,30 @@ struct LocalCopy {
 
     // MARK: What is missing
 
-    private mutating func setMissing(_ next: MissingSet) {
+    private func setMissing(_ next: MissingSet) {
         missing = next
         info.missingCount = UInt32(missing.count)
     }
 
-    private mutating func addToMissingSet(_ missingItem: MissingObject) {
+    private func addToMissingSet(_ missingItem: MissingObject) {
         missing[missingItem.object] = missingItem
         info.missingCount = UInt32(missing.count)
     }
 
     /// Adds the object to the missing set, or changes the version that is needed.
-    mutating func markMissing(_ missingItem: MissingObject) -> Transaction.Operation {
+    func markMissing(_ missingItem: MissingObject) -> Transaction.Operation {
         addToMissingSet(missingItem)
         return .setPGKeys(pg, entries: [PGKeys.entry(missingItem), PGKeys.entry(info)])
     }
 
     /// Marks the object missing, because its log entry came without data.
-    mutating func markMissing(resultOf entry: LogEntry) -> Transaction.Operation {
+    func markMissing(resultOf entry: LogEntry) -> Transaction.Operation {
         let have = missing[entry.object]?.have ?? entry.prior
         return markMissing(MissingObject(object: entry.object, need: entry.version, have: have))
     }
 
     /// Removes the object from the missing set: the copy has the right version, or no longer needs the object.
-    mutating func clearMissing(_ object: ObjectID) -> [Transaction.Operation] {
+    func clearMissing(_ object: ObjectID) -> [Transaction.Operation] {
         arriving[object] = nil
         guard missing.removeValue(forKey: object) != nil else { return [] }
         info.missingCount = UInt32(missing.count)
@@ -185,7 +190,7 @@ struct LocalCopy {
     /// Records that the first part of a pushed object is stored. The partial data is not a valid version, so the object
     /// now counts as missing, with no local version. Objects beyond the backfill position need no record, because
     /// backfill compares them anyway.
-    mutating func beginIncomingPush(of object: ObjectID, need: Version, taking space: Int) -> [Transaction.Operation] {
+    func beginIncomingPush(of object: ObjectID, need: Version, taking space: Int) -> [Transaction.Operation] {
         arriving[object] = space
         let missingItem = missing[object]
         guard missingItem?.have != .zero, missingItem != nil || info.lastBackfill.covers(object) else { return [] }
@@ -193,22 +198,22 @@ struct LocalCopy {
     }
 
     /// Deducts a received part from the space that the object still needs.
-    mutating func continueIncomingPush(of object: ObjectID, taking bytes: Int) {
+    func continueIncomingPush(of object: ObjectID, taking bytes: Int) {
         arriving[object] = arriving[object].map { max(0, $0 - bytes) }
     }
 
     /// The outdated copy of a missing object is removed.
-    mutating func discardOutdated(_ object: ObjectID) -> [Transaction.Operation] {
+    func discardOutdated(_ object: ObjectID) -> [Transaction.Operation] {
         guard let missingItem = missing[object] else { return [] }
         return [markMissing(MissingObject(object: object, need: missingItem.need, have: .zero))]
     }
 
     /// Abandons a partly received object. Parts that arrive later must not be added to its stored data.
-    mutating func abortIncomingPush(of object: ObjectID) { arriving[object] = nil }
+    func abortIncomingPush(of object: ObjectID) { arriving[object] = nil }
 
     /// Records that the copy is valid up to `position`, except for the objects in `missingItems`. The position and the
     /// missing objects are stored together. Otherwise a missing object would look as if it had never existed.
-    mutating func advanceBackfill(to position: BackfillPosition, except missingItems: [MissingObject])
+    func advanceBackfill(to position: BackfillPosition, except missingItems: [MissingObject])
         -> Transaction.Operation
     {
         info.lastBackfill = position
@@ -219,7 +224,7 @@ struct LocalCopy {
     // MARK: What all members know
 
     /// Records `last_epoch_started`: all members have stored the interval's activation. Nil if already recorded.
-    mutating func recordLastEpochStarted(_ interval: Epoch) -> Transaction.Operation? {
+    func recordLastEpochStarted(_ interval: Epoch) -> Transaction.Operation? {
         guard interval > info.historyLastEpochStarted else { return nil }
         info.historyLastEpochStarted = interval
         return infoUpdate
@@ -227,7 +232,7 @@ struct LocalCopy {
 
     /// Records `last_epoch_clean`: every copy was complete in the interval, and on the right OSD. Nil if already
     /// recorded.
-    mutating func markClean(_ interval: Epoch) -> Transaction.Operation? {
+    func markClean(_ interval: Epoch) -> Transaction.Operation? {
         guard interval > info.historyLastEpochClean else { return nil }
         info.historyLastEpochClean = interval
         return infoUpdate
@@ -237,12 +242,12 @@ struct LocalCopy {
 
     /// Makes this an empty copy that is being backfilled, before its objects are removed. So it is never mistaken for a
     /// valid copy.
-    mutating func beginRemoval() -> [Transaction.Operation] {
-        var next = LocalCopy(of: pg, cutAt: info.cutAt)
-        next.info.lastBackfill = .nothing
-        next.info.historyLastEpochStarted = info.historyLastEpochStarted
-        next.info.historyLastEpochClean = info.historyLastEpochClean
-        self = next
+    func beginRemoval() -> [Transaction.Operation] {
+        let before = info
+        reset(of: pg, cutAt: before.cutAt)
+        info.lastBackfill = .nothing
+        info.historyLastEpochStarted = before.historyLastEpochStarted
+        info.historyLastEpochClean = before.historyLastEpochClean
         return [
             .removePGKeys(pg, from: PGKeys.logStart, to: PGKeys.snapsStart),
             .removePGKeys(pg, from: PGKeys.trimmedStart, to: PGKeys.trimmedEnd),
@@ -250,16 +255,15 @@ struct LocalCopy {
         ]
     }
 
-    /// The part of this copy that belongs to a PG that splits off.
-    func splitChild(of pg: PGID, at epoch: Epoch, where isOwn: (ObjectID) -> Bool) -> LocalCopy {
-        var part = self
-        part.info.group = pg
-        part.shrinkAfterSplit(at: epoch, where: isOwn)
-        return part
+    /// Becomes the part of another copy that belongs to a PG that splits off.
+    func takePart(of whole: LocalCopy, for pg: PGID, at epoch: Epoch, where isOwn: (ObjectID) -> Bool) {
+        (info, log, missing, committedThrough) = (whole.info, whole.log, whole.missing, whole.committedThrough)
+        info.group = pg
+        shrinkAfterSplit(at: epoch, where: isOwn)
     }
 
     /// After a PG split at `epoch`, drops everything that moved to other PGs.
-    mutating func shrinkAfterSplit(at epoch: Epoch, where isOwn: (ObjectID) -> Bool) {
+    func shrinkAfterSplit(at epoch: Epoch, where isOwn: (ObjectID) -> Bool) {
         log = log.part(where: isOwn)
         info.cutAt = epoch
         arriving.removeAll()
@@ -270,7 +274,7 @@ struct LocalCopy {
     /// merged PGs.
     ///
     /// - Parameter parts: all copies that make up the merged PG; nil if it must be compared object by object.
-    mutating func mergeCopies(_ parts: [LocalCopy]?, at version: Version) {
+    func mergeCopies(_ parts: [LocalCopy]?, at version: Version) {
         log = PGLog(tail: version)
         if info.isEmpty { info = PGInfo(group: pg, cutAt: version.epoch) }
         info.cutAt = version.epoch

@@ -11,7 +11,7 @@ struct Member {
     private(set) var isFull = false
     /// How much of the member's copy is valid.
     private(set) var position: BackfillPosition
-    /// The member's missing set. The primary's own set is in the PG instead.
+    /// The member's missing set. The primary's own set is in `LocalCopy` instead.
     private(set) var missing: MissingSet
     /// The first write that is withheld from the member. It gets only the log entry, once other members have the data
     /// on disk.
@@ -69,4 +69,28 @@ extension [Member] {
     subscript(osd: OSDID) -> Member? { first { $0.osd == osd } }
     func index(of osd: OSDID) -> Int? { firstIndex { $0.osd == osd } }
     func contains(_ osd: OSDID) -> Bool { contains { $0.osd == osd } }
+}
+
+/// The members that take part in writes. Only the primary has any, from the start of an activation.
+final class Roster {
+    /// Once the PG is activated: the acting set in its order, then the members that are being backfilled.
+    private(set) var members: [Member] = []
+    /// The members except the primary. Empty until the PG is activated.
+    private(set) var others: [OSDID] = []
+
+    subscript(index: Int) -> Member {
+        @inline(__always) get { members[index] }
+        @inline(__always) _modify { yield &members[index] }
+    }
+
+    func add(_ member: Member) { members.append(member) }
+    func removeAll() { (members, others) = ([], []) }
+
+    /// All members have stored the history up to `version`.
+    func activate(acting: [OSDID], primary: OSDID, at version: Version) {
+        func rank(_ osd: OSDID) -> Int { acting.firstIndex(of: osd) ?? acting.count + Int(osd.rawValue) }
+        members.sort { rank($0.osd) < rank($1.osd) }
+        for index in members.indices { _ = members[index].recordCommit(through: version) }
+        others = members.map(\.osd).filter { $0 != primary }
+    }
 }

@@ -2,12 +2,6 @@ import Protocol
 import Storage
 import Wire
 
-/// The log's head at a point in time.
-struct LogHeadSample {
-    var at: UInt64
-    var through: Version
-}
-
 extension PlacementGroup {
     /// Whether a version of this interval is on this member's own disk, for tests: an acknowledged version has to be.
     package func hasStored(_ version: Version) -> Bool { version <= copy.committedThrough || version.epoch != interval }
@@ -52,8 +46,8 @@ extension PlacementGroup {
                 state.insert(backfill.stage == .running ? .backfilling : .backfillWait)
             }
             if let erasure { state.formUnion(erasure.state) }
-            if isClean { state.insert(.clean) }
-            if !trimmer.snapsToTrim.isEmpty { state.insert(mayTrimSnapshots ? .snapTrim : .snapTrimWait) }
+            if recoverer.isClean { state.insert(.clean) }
+            if !trimmer.snapsToTrim.isEmpty { state.insert(trimmer.mayTrimSnapshots ? .snapTrim : .snapTrimWait) }
             return (state, phase == .peered ? peering.mightHaveUnfound.sorted() : [])
         default:
             return ([.peering], peering.awaiting.sorted())
@@ -64,7 +58,7 @@ extension PlacementGroup {
     private var counts: PGStatistics.Counts {
         var counts = PGStatistics.Counts()
         guard isActivated else { return counts }
-        let (objects, bytes) = totals.reported
+        let (objects, bytes) = counter.totals.reported
         (counts.objects, counts.bytes, counts.sharedBytes) = (objects, bytes.own, bytes.shared)
         counts.copies = counts.objects * UInt64(intervals.current.size)
         let others = salvager.partlyReadable.count {
@@ -93,15 +87,7 @@ extension PlacementGroup {
         var reached: ObjectID?
         if case .upTo(let object) = member.position { reached = object }
         if let backfill = backfills.current, backfill.target == member.osd { reached = backfill.cursor ?? reached }
-        return estimatedObjects(after: reached, of: objects)
-    }
-
-    /// Estimates how many objects come after `reached`, assuming that hashes are spread evenly.
-    func estimatedObjects(after reached: ObjectID?, of objects: UInt64) -> UInt64 {
-        guard let reached else { return objects }
-        let whole = UInt64(range.lastReversedHash - range.firstReversedHash) + 1
-        let left = UInt64(range.lastReversedHash - min(reached.reversedHash, range.lastReversedHash))
-        return (objects.multipliedFullWidth(by: left).low / whole)
+        return counter.estimatedObjects(after: reached, of: objects)
     }
 
     /// The state of the PG on this OSD, in one line for traces and failing tests.
@@ -111,43 +97,23 @@ extension PlacementGroup {
         }
         let held = members.map { "\($0.osd) at \($0.committed) \($0.position) lacks \($0.missing.count)" }
         return "\(id) on \(me) in \(interval): \(phase), acting \(acting), up \(up), log \(log.tail)..\(log.head), "
-            + "\(info.lastBackfill), les \(info.lastEpochStarted), missing \(missing.count), \(commits.count) commits, "
-            + "\(writes.count) writes, \(requests.early.count) waiting, members \(held), "
+            + "\(info.lastBackfill), les \(info.lastEpochStarted), missing \(missing.count), \(keeper.commits.count) commits, "
+            + "\(replicator.writes.count) writes, \(scheduler.requests.early.count) waiting, members \(held), "
             + "\(recovery.summary), backfill \(backfill ?? "none"), scrub \(scrubber.summary)"
             + (erasure.map { ", \($0.traceSummary)" } ?? "")
-    }
-
-    /// Records the log's head every second or so, so that writes need no timestamps of their own.
-    func sampleLogHead() {
-        guard let oldest = writes.first else { return logHeadSamples.removeAll() }
-        while let mark = logHeadSamples.first, mark.through < oldest.version { logHeadSamples.removeFirst() }
-        guard logHeadSamples.last?.through != copy.info.lastUpdate else { return }
-        logHeadSamples.append(LogHeadSample(at: host.nowMilliseconds, through: copy.info.lastUpdate))
     }
 
     /// The writes that some member has not committed for `limit` milliseconds: their count, the approximate age of the
     /// oldest, and the OSDs that they wait for. Nil if there are none.
     public func slowWrites(after limit: UInt64) -> (count: Int, oldest: UInt64, waitingFor: [OSDID])? {
-        guard let first = writes.first, let oldest = logHeadSamples.first(where: { $0.through >= first.version }) else {
-            return nil
-        }
-        let now = host.nowMilliseconds
-        guard now - oldest.at >= limit, let last = logHeadSamples.last(where: { now - $0.at >= limit }) else {
-            return nil
-        }
-        let waitingFor = members.filter { $0.committed < first.version }.map(\.osd)
-        return (writes.prefix { $0.version <= last.through }.count, now - oldest.at, waitingFor)
+        replicator.slowWrites(after: limit)
     }
 
-    /// True when every copy and shard is complete and on the right OSD.
-    var isClean: Bool {
-        phase == .active && !recovery.isWorking && acting == up && acting.count == Int(intervals.current.size)
-            && erasure?.isComplete != false
-    }
+    package var isWithholding: Bool { replicator.isWithholding }
 
     /// True while a scrub window is being compared.
     package var isComparing: Bool { scrubber.isComparingWindow }
 
     /// True while parts of an object are still to be sent.
-    package func hasPushesInProgress(of object: ObjectID) -> Bool { transfers.isSending(object) }
+    package func hasPushesInProgress(of object: ObjectID) -> Bool { sender.isSending(object) }
 }

@@ -1,6 +1,5 @@
 import ClusterMap
 import DequeModule
-import ErasureCode
 import Protocol
 import Storage
 import Wire
@@ -12,102 +11,35 @@ import Wire
 /// its log entry and info. The client gets its reply after all have committed. With every new interval the members
 /// first agree on one history (peering), and every member stores that agreement (activation). Only then does the PG
 /// serve. Members recover what they lack alongside client I/O (recovery, backfill).
-public final class PlacementGroup<Host: PGHost> {
-    public let id: PGID
-    public let slot: PGSlot
-    /// The host owns this object. Unsafe, because a counted reference would cost an atomic operation at every effect.
-    unowned(unsafe) let host: Host
-    /// The objects that belong to the PG.
-    private(set) var range: ObjectRange
-
-    public internal(set) var intervals: IntervalHistory
-    /// This member's stored copy of the PG.
-    var copy: LocalCopy
-
-    /// The peering state.
-    public private(set) var phase = PGPhase.stray
-    /// The purpose of each transaction that the store has not committed yet, oldest first.
-    var commits: Deque<CommitPurpose> = []
-    /// False while the OSD catches up on past maps.
+///
+/// This type passes each event to the component that owns the state for it. No component refers to this type.
+public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatus, ChangesCopy, UsesCounter,
+    ReadsPeering, UsesPeerer, UsesExecutor, UsesWatches, ReadsRecovery, UsesRecoverer, ReadsBackfills, UsesBackfiller,
+    UsesResolver, UsesSender, UsesReceiver, ReadsDamage, UsesScrubber, UsesSalvager, UsesTrimmer, UsesErasure
+{
+    /// False while the OSD catches up on past maps. The phase is then `stray`.
     public private(set) var hasStarted = false
-    /// Peering queries that wait until all transactions handed to the store are durable: a member reports only what is
-    /// on its disk.
-    var deferred: [(from: OSDID, message: PGMessage)] = []
     /// Messages queued behind a write that waits for the store to load data. That write is the first element.
-    var backlog: Deque<(from: OSDID, message: PGMessage)> = []
-    /// On a replica: the writes that its reads must not see yet.
-    var unconfirmed = UnconfirmedWrites()
-
-    // The primary's peering state.
-    var peering = Peering()
-    /// The objects that members lack.
-    var recovery = Recovery()
-    /// The members that have to be backfilled.
-    var backfills = Backfills()
-    /// The pushes in progress, and paused background work.
-    var transfers = Transfers()
-    /// The log's entries for the objects that members lack.
-    var missedChanges = MissedChanges()
-    /// The `mark_unfound_lost` command in progress.
-    var unfoundResolution: UnfoundResolution?
-    /// Writes that some member has not committed, in version order.
-    var writes: Deque<PendingWrite> = []
-    /// Write replies that are held back until enough members have the data.
-    var heldReplies = HeldReplies()
-    /// The log's head at recent times, from which the age of those writes is estimated.
-    var logHeadSamples: Deque<LogHeadSample> = []
-    /// The members that take part in writes: the acting set in its order, then members that are being backfilled.
-    var members: [Member] = []
-    /// The members except this one.
-    var others: [OSDID] = []
-    /// The requests in progress and the waiting requests, by object.
-    var requests = ObjectQueue()
-    var postponed = PostponedWrites()
-    var reads: [UInt32: PendingRead] = [:]
-    var nextRead: UInt32 = 0
-    /// When the read lease expires, as of the last check.
-    var readableUntil: UInt64 = 0
-    /// The size of the PG, as far as the primary has counted.
-    var totals = ObjectTotals()
-    /// The pool's snapshots in this OSD's map.
-    var snapshots: PoolSnapshots?
-    /// True while this stray copy is being removed.
-    var isRemoving = false
-
-    let store: StoreView<Host>
-
-    // Components with private state. They are set once, in `init`, and reach the PG only through `PGServices`.
-    private(set) var scrubber: Scrubber<Host>!
-    private(set) var salvager: Salvager<Host>!
-    private(set) var trimmer: SnapTrimmer<Host>!
-    private(set) var watches: WatchRegistry<Host>!
-    /// Nil in a replicated pool.
-    private(set) var erasure: ErasureBackend<Host>?
+    private var backlog: Deque<(from: OSDID, message: PGMessage)> = []
+    private let components: PGContext<Host>
+    let keeper: CopyKeeper<Host>, replicator: Replicator<Host>, scheduler: RequestScheduler<Host>
+    private let reader: ObjectReader<Host>, replica: Replica<Host>
 
     /// Loads the PG from the store; everything else begins with the first call of `begin`.
     public init(id: PGID, slot: PGSlot, pool: Pool, intervals: IntervalHistory, host: Host) {
-        self.id = id
-        self.slot = slot
-        self.host = host
-        self.intervals = intervals
-        range = ObjectRange(of: id, in: pool)
-        copy = LocalCopy(of: id, cutAt: intervals.current.first)
-        store = StoreView(host: host, erasure: pool.erasure)
-        snapshots = pool.snapshots
-        let services = PGServices(self)
-        scrubber = Scrubber(services)
-        salvager = Salvager(services)
-        trimmer = SnapTrimmer(services)
-        watches = WatchRegistry(services)
-        erasure = pool.erasure.map { ErasureBackend(services, scheme: $0) }
+        components = PGContext(id: id, slot: slot, pool: pool, intervals: intervals, host: host)
+        (keeper, replicator, scheduler) = (components.keeper, components.replicator, components.scheduler)
+        (reader, replica) = (components.reader, components.replica)
+        super.init(components)
         load()
     }
+
+    deinit { components.releaseComponents() }
 
     /// Loads the PG from the store. If it cannot be read, the store is broken and the OSD stops.
     private func load() {
         do {
-            guard let stored = try LocalCopy(stored: { host.pgKeys(id, from: $0, to: $1) }) else { return }
-            copy = stored
+            guard try copy.load(from: { host.pgKeys(id, from: $0, to: $1) }) else { return }
             var trimmed = SnapIntervals()
             for pair in host.pgKeys(id, from: PGKeys.trimmedStart, to: PGKeys.trimmedEnd) {
                 trimmed.insert(try PGKeys.trimmedRange(pair))
@@ -120,7 +52,7 @@ public final class PlacementGroup<Host: PGHost> {
         // The data that was read before the error is inconsistent, and not used.
         guard !host.hasStopped else { return }
         copy.reconcileInfoWithLog()
-        intervals.forget(before: info.historyLastEpochClean)
+        status.intervals.forget(before: info.historyLastEpochClean)
     }
 
     /// The newest epoch that the stored copy of a PG refers to; `.none` without a copy. The OSD might have no map for
@@ -137,44 +69,14 @@ public final class PlacementGroup<Host: PGHost> {
         }
     }
 
-    // MARK: What the PG is doing
-
-    /// What a transaction was for, which decides what happens when it is durable.
-    enum CommitPurpose {
-        /// The primary's own part of a write.
-        case write(Version, interval: Epoch)
-        /// A replica's part of a write.
-        case replica(Version, interval: Epoch, primary: OSDID)
-        case activation(interval: Epoch, primary: OSDID)
-        /// A pushed chunk of an object, other than the last.
-        case partStored(ObjectID, interval: Epoch, from: OSDID)
-        /// The last chunk of a pushed object.
-        case objectStored(ObjectID, Version, interval: Epoch, from: OSDID)
-        case backfillStored(interval: Epoch, primary: OSDID)
-        /// One step in removing the copy.
-        case removal
-        /// Nothing waits for the transaction.
-        case unawaited
-    }
-
-    public var info: PGInfo { copy.info }
-    public var log: PGLog { copy.log }
-    /// This copy's missing set.
-    public var missing: MissingSet { copy.missing }
-
-    var damage: KnownDamage { scrubber.damage }
-    var isErasureCoded: Bool { erasure != nil }
-    var me: OSDID { host.osd }
-    var interval: Epoch { intervals.current.first }
-    var acting: [OSDID] { intervals.current.acting }
-    var up: [OSDID] { intervals.current.up }
-    public var isPrimary: Bool { intervals.current.primary == me }
-    var primary: OSDID? { intervals.current.primary }
     /// True for a stray that has no data, expects none, and has no transaction in flight.
-    public var isEmptyStray: Bool { phase == .stray && !isRemoving && info.isEmpty && commits.isEmpty }
-    var isActivated: Bool { phase == .active || phase == .peered || phase == .leasing }
+    public var isEmptyStray: Bool { keeper.isEmptyStray }
+    /// False while this OSD or a member is full, or the pool is at its quota.
+    public var hasSpace: Bool { replicator.hasSpace }
+    /// Bytes that unfinished pushes may still write here.
+    public var arrivingBytes: Int { copy.arriving.values.reduce(0, +) }
 
-    // MARK: Events
+    // MARK: Maps
 
     /// Starts the PG in the current interval. Called once, when the OSD has the newest map. The objects in `damaged`
     /// have data that the store cannot verify: they count as missing, and peering reports that.
@@ -183,18 +85,10 @@ public final class PlacementGroup<Host: PGHost> {
         hasStarted = true
         // The OSD has processed past epochs since the PG was loaded. Without this call, every startup would wait for
         // primaries that were replaced long ago.
-        intervals.forget(before: info.historyLastEpochClean)
-        storeRange()
-        for object in damaged where range.contains(object) { recordLostData(of: object) }
+        status.intervals.forget(before: info.historyLastEpochClean)
+        keeper.storeRange()
+        for object in damaged where range.contains(object) { keeper.recordLostData(of: object) }
         enterInterval()
-    }
-
-    /// Stores the PG's object range, which a copy from an earlier release does not record.
-    private func storeRange() {
-        guard !info.isEmpty,
-            host.pgKeys(id, from: ObjectRange.groupKey, to: PGKeys.info, limit: 1).isEmpty
-        else { return }
-        commit(Transaction([.setPGKeys(id, entries: [PGKeys.entry(range)])]), .unawaited)
     }
 
     /// Advances to the next epoch. The caller must give every epoch that moves the PG, in order; before `begin`,
@@ -203,49 +97,49 @@ public final class PlacementGroup<Host: PGHost> {
     /// - Parameter upThru: `up_thru` of the placement's primary in that epoch's map.
     public func advance(to epoch: Epoch, pool: Pool, placement: OSDMap.Placement, upThru: Epoch) {
         let covered = range
-        range = ObjectRange(of: id, in: pool)
-        if range != covered { totals = ObjectTotals() }
-        let isNew = intervals.advance(to: epoch, of: id, pool: pool, placement: placement, upThru: upThru)
-        snapshots = pool.snapshots
+        status.range = ObjectRange(of: id, in: pool)
+        if range != covered { counter.reset() }
+        let isNew = status.intervals.advance(to: epoch, of: id, pool: pool, placement: placement, upThru: upThru)
+        status.snapshots = pool.snapshots
         if hasStarted { isNew ? enterInterval() : mapChanged() }
     }
 
     /// Advances to an epoch that does not move the PG, with the pool's snapshots and the `up_thru` of the PG's
     /// primary in that epoch's map. Before `begin`, epochs in which no PG moves may be left out.
     public func advance(snapshots: PoolSnapshots?, upThru: Epoch) {
-        intervals.extend(upThru: upThru)
-        self.snapshots = snapshots
+        status.intervals.extend(upThru: upThru)
+        status.snapshots = snapshots
         if hasStarted { mapChanged() }
     }
 
     /// Handles a new map that does not change the interval.
     private func mapChanged() {
         switch phase {
-        case .gettingInfo, .blocked, .awaitingActing, .gettingAuthority, .gettingLogs: startPeering()
-        case .waitingUpThru: activateAfterUpThru()
+        case .gettingInfo, .blocked, .awaitingActing, .gettingAuthority, .gettingLogs: peerer.startPeering()
+        case .waitingUpThru: peerer.activateAfterUpThru()
         case .peered, .leasing, .active:
-            recoveryPeersChanged()
+            recoverer.recoveryPeersChanged()
             trimmer.continueTrimming()
             erasure?.mapChanged()
-            repeerIfUnfoundMayResolve()
+            peerer.repeerIfUnfoundMayResolve()
         default: break
         }
     }
 
     /// Records that the next map declares an OSD's disk permanently gone: removed, replaced, or lost.
     public func forgetWitness(_ osd: OSDID) {
-        intervals.forgetWitness(osd)
-        peering.recordLostOSD(osd)
+        status.intervals.forgetWitness(osd)
+        peerer.recordLostOSD(osd)
     }
 
     /// Records that the next map marks an OSD up with an older copy of its disk.
-    public func markRolledBack(_ osd: OSDID) { intervals.markRolledBack(osd) }
+    public func markRolledBack(_ osd: OSDID) { status.intervals.markRolledBack(osd) }
 
     /// Records that the maps of these epochs are lost, so any of `osds` may have writes from that time. Returns false
     /// if the PG was split or merged during these epochs, so that this copy does not match the PG in the maps. Call
     /// this before `begin`.
     public func lose(_ epochs: ClosedRange<Epoch>, among osds: [OSDID]) -> Bool {
-        if info.historyLastEpochClean <= epochs.upperBound { intervals.lose(epochs, among: osds) }
+        if info.historyLastEpochClean <= epochs.upperBound { status.intervals.lose(epochs, among: osds) }
         guard !info.isEmpty, epochs.contains(info.cutAt) else { return true }
         let said = host.pgKeys(id, from: ObjectRange.groupKey, to: PGKeys.info, limit: 1)
         return said.allSatisfy { $0.value == range.encoded }
@@ -253,57 +147,68 @@ public final class PlacementGroup<Host: PGHost> {
 
     /// The pool was deleted: removes the local PG now, or in `begin` if the OSD is still catching up on old maps.
     public func poolDeleted() {
-        intervals.markPGRemoved()
-        // Ignore the completions of transactions in flight, even those of an earlier removal.
-        commits = Deque(repeating: .unawaited, count: commits.count)
-        endRemoval()
+        status.intervals.markPGRemoved()
+        keeper.ignorePendingCommits()
+        keeper.endRemoval()
         if hasStarted { enterInterval() }
     }
 
     /// A new interval begins: drops the state of the previous one; a primary begins to peer.
     func enterInterval() {
-        cancelRecovery()
+        recoverer.cancelRecovery()
         scrubber.cancel()
         salvager.cancel()
         trimmer.cancel()
-        // Another primary may have changed many objects.
-        totals = isPrimary ? ObjectTotals(after: totals) : ObjectTotals()
+        counter.cancel()
         host.requestActing(nil, for: id)
-        host.releaseReservation(.beingBackfilled, for: slot)
-        if acting.contains(me) || up.contains(me) { endRemoval() }
-        peering = Peering()
-        deferred.removeAll()
+        receiver.cancel()
+        if acting.contains(me) || up.contains(me) { keeper.endRemoval() }
         backlog.removeAll()
-        unconfirmed = UnconfirmedWrites()
-        writes.removeAll()
-        heldReplies = HeldReplies()
-        members.removeAll()
-        others.removeAll()
-        requests = ObjectQueue()
-        postponed = PostponedWrites()
-        reads.removeAll()
+        replica.cancel()
+        replicator.cancel()
+        scheduler.cancel()
+        executor.cancel()
+        reader.cancel()
         watches.cancel()
-        copy.endInterval()
-        readableUntil = 0
-        if isPrimary {
-            startPeering()
-        } else if acting.contains(me) || up.contains(me) {
-            enter(.replica(activated: false))
-        } else {
-            enter(.stray)
-            intervals.isOver ? startRemoval() : announceStray()
-        }
-        checkInvariants()
+        peerer.beginInterval()
+        checkCopy()
     }
+
+    // MARK: Clients
+
+    /// Handles a client's request on the primary.
+    public func request(_ request: OperationRequest, from client: SessionID) {
+        precondition(isPrimary, "group \(id): \(me) is not the primary of \(acting)")
+        if case .administer(let command)? = request.steps.first { return executeAdminCommand(command, request, client) }
+        scheduler.submit(request, from: client)
+    }
+
+    /// Handles a client's request with `isForReplica`. The OSD's map is at least as new as the client's.
+    @discardableResult
+    public func readAsReplica(_ request: OperationRequest, from client: SessionID) -> ReplicaReadStart {
+        replica.startRead(request, from: client)
+    }
+
+    /// Reports the client of each waiting request, and how many bytes the request carries.
+    public func reportWaitingRequests(_ count: (SessionID, Int) -> Void) {
+        scheduler.requests.forEachWaiting { count($0.client, $0.request.carried) }
+    }
+
+    /// Call this after leases may have been granted or renewed.
+    public func leasesRenewed() { scheduler.leasesRenewed() }
+
+    /// Stops using the read leases, because the OSD is leaving.
+    public func dropLease() { scheduler.dropLease() }
+
+    // MARK: The store
 
     /// The oldest uncommitted transaction is durable.
     public func committed() {
-        guard let purpose = commits.popFirst() else { preconditionFailure("group \(id): a commit nobody waits for") }
-        switch purpose {
+        switch keeper.takeOldestCommit() {
         case .write(let version, let writtenIn):
             guard writtenIn == interval else { break }
             copy.markCommitted(through: version)
-            if phase == .active { memberCommitted(me, version, isFull: false) }
+            if phase == .active { replicator.memberCommitted(me, version, isFull: false) }
         case .replica(let version, let writtenIn, let primary):
             guard writtenIn == interval else { break }
             copy.markCommitted(through: version)
@@ -312,63 +217,109 @@ public final class PlacementGroup<Host: PGHost> {
             guard activatedIn == interval else { break }
             copy.markCommitted(through: info.lastUpdate)
             if primary == me {
-                activationStored(by: me, isFull: false)
+                peerer.activationStored(by: me, isFull: false)
             } else {
                 send(.activated(isFull: host.isFull), to: primary)
             }
         case .partStored(let object, let storedIn, let from):
-            if storedIn == interval { acknowledgePart(object, to: from) }
+            if storedIn == interval { sender.acknowledgePart(object, to: from) }
         case .objectStored(let object, let version, let storedIn, let from):
             guard storedIn == interval else { break }
-            isPrimary ? pullStored(object, version) : send(.pushed(object, version), to: from)
+            isPrimary ? recoverer.pullStored(object, version) : send(.pushed(object, version), to: from)
         case .backfillStored(let storedIn, let primary):
             guard storedIn == interval else { break }
             send(.backfillStored, to: primary)
-        case .removal: removalStored()
+        case .removal: keeper.removalStored()
         case .unawaited: break
         }
-        if commits.isEmpty { resumePeeringAfterCommits() }
+        if keeper.commits.isEmpty { resumePeeringAfterCommits() }
     }
 
     /// Everything handed to the store is durable: peering may continue.
     private func resumePeeringAfterCommits() {
-        if phase == .settling { startPeering() }
-        let queries = deferred
-        deferred.removeAll()
-        for (from, message) in queries { received(message, from: from) }
+        if phase == .settling { peerer.startPeering() }
+        for (from, message) in peerer.takeDeferredQueries() { received(message, from: from) }
     }
+
+    /// A data read has ended.
+    public func readCompleted(_ number: UInt32, _ outcome: ReadOutcome) { reader.readCompleted(number, outcome) }
+
+    /// Continues the work that waited for a load.
+    public func loadCompleted(_ number: UInt32) {
+        switch reader.endLoad(number) {
+        case .load(let request, let client)?: scheduler.restartRequest(request, client)
+        case .changes(var execution)?: executor.continueWrite(&execution)
+        case .replica(let request, let client)?: readAsReplica(request, from: client)
+        case .backlog?: continueBacklog()
+        case .resume(let resume)?: resume()
+        default:
+            // The load belongs to an older interval, so nothing waits for it.
+            break
+        }
+    }
+
+    // MARK: Other members
 
     /// A message from another member. The OSD has made sure that its own map is at least as new as the sender's
     /// interval.
     public func received(_ message: PGMessage, from: OSDID) {
         precondition(message.group == id, "message for group \(message.group) given to \(id)")
         guard message.interval == interval else { return }
-        guard backlog.isEmpty, loadIfNeeded(for: message) else { return backlog.append((from, message)) }
+        guard backlog.isEmpty, loadData(for: message) else { return backlog.append((from, message)) }
         handle(message, from: from)
     }
 
-    func handle(_ message: PGMessage, from: OSDID) {
+    /// True if the message can be handled now. Otherwise it waits for a load, at the front of the backlog.
+    private func loadData(for message: PGMessage) -> Bool {
+        switch message.body {
+        case .replicate(_, let transaction, _), .replicateTogether(_, let transaction, _):
+            reader.ensureLoaded(.operations(transaction.operations), for: .backlog)
+        case .flatWrite(let write):
+            reader.ensureLoaded(
+                .write(write.change.object, offset: write.change.offset, length: UInt64(write.change.data.count)),
+                for: .backlog)
+        case .push(let part) where host.compresses(id.pool):
+            reader.ensureLoaded(.recovery(part.dataOperations), for: .backlog)
+        default: true
+        }
+    }
+
+    private func continueBacklog() {
+        while let (from, message) = backlog.first, loadData(for: message) {
+            backlog.removeFirst()
+            handle(message, from: from)
+        }
+    }
+
+    private func handle(_ message: PGMessage, from: OSDID) {
         switch message.body {
         case .replicate(let entry, let operations, let trimTo):
-            applyReplicatedWrite(CollectionOfOne(entry), operations, trimTo: trimTo, from: from)
+            replica.applyReplicatedWrite(CollectionOfOne(entry), operations, trimTo: trimTo, from: from)
         case .replicateTogether(let entries, let operations, let trimTo):
-            applyReplicatedWrite(entries, operations, trimTo: trimTo, from: from)
+            replica.applyReplicatedWrite(entries, operations, trimTo: trimTo, from: from)
         case .flatWrite(let write):
-            applyReplicatedFlatWrite(write, from: from)
+            replica.applyReplicatedFlatWrite(write, from: from)
         case .replicated(let version, let isFull):
-            if phase == .active { memberCommitted(from, version, isFull: isFull) }
+            if phase == .active { replicator.memberCommitted(from, version, isFull: isFull) }
         case .queryInfo, .queryLog:
-            if from == primary { replyToQuery(message, to: from) }
+            if from == primary { peerer.replyToQuery(message, to: from) }
         case .info(let info, let leases):
-            receivedInfo(info, leases, from: from)
+            peerer.receivedInfo(info, leases, from: from)
         case .log(let info, let entries, let missing):
-            receivedLog(info, entries, missing, from: from)
+            peerer.receivedLog(info, entries, missing, from: from)
         case .activate(let activation):
-            if from == primary, case .replica = phase { activate(activation, primary: from) }
+            if from == primary, case .replica = phase { peerer.activate(activation, primary: from) }
         case .activated(let isFull):
-            activationStored(by: from, isFull: isFull)
-        case .pull, .push, .partStored, .pushed, .cannotPush, .outOfSpace, .baseRefused:
-            receivedTransfer(message.body, from: from)
+            peerer.activationStored(by: from, isFull: isFull)
+        case .pull(let object, let need, let isOnlyCopy, let options):
+            guard from == primary, range.contains(object) else { break }
+            sender.startPush(of: object, at: need, isOnlyCopy: isOnlyCopy, options: options, to: from)
+        case .push(let part): if range.contains(part.object) { receiver.storeReceivedPart(part, from: from) }
+        case .partStored(let object): sender.handlePartAck(PushKey(target: from, object: object))
+        case .pushed(let object, let version): recoverer.pushStored(object, version, by: from)
+        case .cannotPush(let object, _): recoverer.pullFailed(object, from: from)
+        case .outOfSpace(let object): recoverer.pushRefused(PushKey(target: from, object: object))
+        case .baseRefused(let object, let base): recoverer.baseRefused(object.at(base), for: object, by: from)
         case .scrub(let message):
             scrubber.received(message, from: from)
         case .shards(let message):
@@ -380,20 +331,21 @@ public final class PlacementGroup<Host: PGHost> {
                 receivedFromMember(message.body, from: from)
             }
         }
-        checkInvariants()
+        checkCopy()
     }
 
     /// Handles a message from the primary.
     private func receivedFromPrimary(_ body: PGMessage.Body, from: OSDID) {
         switch body {
-        case .scan(let after, let limit): replyToScan(after: after, limit: limit, to: from)
-        case .backfillProgress(let object, let missingItems): recordBackfillProgress(object, except: missingItems)
-        case .backfilled(let missingItems): completeBackfill(except: missingItems, primary: from)
+        case .scan(let after, let limit): backfiller.replyToScan(after: after, limit: limit, to: from)
+        case .backfillProgress(let object, let missingItems):
+            receiver.recordBackfillProgress(object, except: missingItems)
+        case .backfilled(let missingItems): receiver.completeBackfill(except: missingItems, primary: from)
         case .reserve: host.requestReservation(.beingBackfilled, for: slot)
-        case .started(let epoch): if epoch == interval { recordLastEpochStarted() }
-        case .clean(let epoch): if epoch == interval { recordLastEpochClean() }
-        case .committed(let confirmation): unconfirmed.confirm(confirmation)
-        case .remove: startRemoval()
+        case .started(let epoch): if epoch == interval { peerer.recordLastEpochStarted() }
+        case .clean(let epoch): if epoch == interval { peerer.recordLastEpochClean() }
+        case .committed(let confirmation): replica.confirm(confirmation)
+        case .remove: keeper.startRemoval()
         default: break
         }
     }
@@ -402,12 +354,12 @@ public final class PlacementGroup<Host: PGHost> {
     private func receivedFromMember(_ body: PGMessage.Body, from: OSDID) {
         guard isPrimary else { return }
         switch body {
-        case .scanned(let objects, let more): receivedScan(objects, more: more, from: from)
-        case .backfillStored: backfillStored(by: from)
-        case .writeRefused(let version): writeRefused(version, by: from)
-        case .queryCommitted: confirmWrites(to: from)
-        case .readFailed(let object): replicaFailedToRead(object)
-        case .reserved(let isGranted): receivedReservation(isGranted, from: from)
+        case .scanned(let objects, let more): backfiller.receivedScan(objects, more: more, from: from)
+        case .backfillStored: backfiller.backfillStored(by: from)
+        case .writeRefused(let version): replicator.writeRefused(version, by: from)
+        case .queryCommitted: replicator.confirmWrites(to: from)
+        case .readFailed(let object): recoverer.replicaFailedToRead(object)
+        case .reserved(let isGranted): backfiller.receivedReservation(isGranted, from: from)
         default: break
         }
     }
@@ -416,48 +368,93 @@ public final class PlacementGroup<Host: PGHost> {
     /// resent. Members recognize duplicates.
     public func sessionReset(with osd: OSDID) {
         switch phase {
-        case .gettingInfo, .blocked, .awaitingActing, .gettingAuthority, .gettingLogs, .waitingUpThru: startPeering()
+        case .gettingInfo, .blocked, .awaitingActing, .gettingAuthority, .gettingLogs, .waitingUpThru:
+            peerer.startPeering()
         case .activating:
             // Restart peering instead of resending. The member may already have activated and trimmed its log, and
             // would then be unable to apply the same activation again.
-            if peering.awaiting.contains(osd) { startPeering() }
+            if peering.awaiting.contains(osd) { peerer.startPeering() }
         case .peered, .leasing, .active:
             erasure?.sessionReset(with: osd)
             salvager.repeatCopySearches(to: osd)
             guard others.contains(osd) || recovery.isPulling(from: osd) else { break }
             if phase == .active, members.contains(osd) { send(.started(interval), to: osd) }
-            resendWrites(to: osd)
-            recoveryPeersChanged(reset: osd)
+            replicator.resendWrites(to: osd)
+            recoverer.recoveryPeersChanged(reset: osd)
             if members.contains(osd) { scrubber.resendScrubMessages(to: osd) }
         case .stray:
-            if osd == primary { announceStray() }
+            if osd == primary { peerer.announceStray() }
         case .replica, .settling: break
         }
     }
 
-    // MARK: Helpers
+    /// Handles an OSD's unsolicited report of whether it is full. A removal in another PG may have freed space. Without
+    /// this report, a write here would have to be refused first to find that out.
+    public func handleFullness(from osd: OSDID, isFull: Bool) { replicator.handleFullness(from: osd, isFull: isFull) }
 
-    func enter(_ next: PGPhase) {
-        precondition(phase.mayBecome(next), "group \(id) goes from \(phase) to \(next)")
-        phase = next
-    }
+    // MARK: Time and reservations
 
-    func send(_ body: PGMessage.Body, to osd: OSDID) {
-        precondition(osd != me, "group \(id) sends to itself")
-        host.send(PGMessage(group: id, interval: interval, body: body), to: osd)
-    }
-
-    func commit(_ transaction: Transaction, _ purpose: CommitPurpose) {
-        // A replica's reads are not ordered with incoming changes.
-        if !reads.isEmpty, !isPrimary {
-            for operation in transaction.operations { operation.object.map(invalidateReads) }
+    /// Call this every second or so: repeats messages that may have been lost.
+    public func tick() {
+        if phase == .stray {
+            info.lastBackfill == .nothing && info.lastUpdate == .zero ? keeper.startRemoval() : peerer.announceStray()
+            keeper.removeKeysOfEmptyStray()
         }
-        commits.append(purpose)
-        host.commit(transaction, for: slot)
+        replica.tick()
+        if recoverer.isClean, info.historyLastEpochClean < interval { peerer.becomeClean() }
+        if isPrimary {
+            peerer.repeerIfUnfoundMayResolve()
+            scrubber.tick()
+            replicator.sampleLogHead()
+            erasure?.tick()
+            salvager.tick()
+            recoverer.tick()
+        }
+        trimmer.continueTrimming()
     }
 
-    /// Checks the cheap invariants, which hold after every event.
-    func checkInvariants() {
+    /// Call this several times a second: service begins when older leases have ended.
+    public func leaseTick() { peerer.beginServiceIfLeasesExpired() }
+
+    /// Call this several times a second: expires watches, notifications and postponed writes.
+    public func watchTick() {
+        executor.expirePostponedWrites()
+        watches.tick()
+    }
+
+    /// The OSD grants this PG a reservation of this kind.
+    public func reservationGranted(_ kind: ReservationKind) {
+        switch kind {
+        case .scrubbing, .beingScrubbed: scrubber.scrubReservationGranted(kind)
+        case .removing: keeper.continueRemoval()
+        case .backfilling: backfiller.reservationGranted()
+        case .beingBackfilled: receiver.reservationGranted()
+        }
+    }
+
+    /// Continues recovery when the OSD has a free recovery slot.
+    public func recoveryMayResume() {
+        recoverer.continueRecovery()
+        erasure?.recoveryMayResume()
+        trimmer.continueTrimming()
+    }
+
+    /// Runs a scrub step when the OSD has time.
+    public func scrubMayResume() {
+        counter.continueCountingObjects()
+        scrubber.resume()
+    }
+
+    /// A pause is over.
+    public func pauseEnded(_ number: UInt32) {
+        if let erasure, erasure.pauseEnded(number) { return }
+        scrubber.endPause(number) ? scrubMayResume() : sender.endPause(number)
+    }
+
+    // MARK: Invariants
+
+    /// Checks the invariants that are cheap enough for the package.
+    private func checkCopy() {
         copy.checkInvariants()
         precondition(
             phase != .active || (isPrimary && info.isComplete), "PG \(id) serves from an incomplete copy: \(info)")

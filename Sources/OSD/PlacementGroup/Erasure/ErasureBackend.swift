@@ -7,7 +7,7 @@ import Wire
 ///
 /// The PG replicates each object's metadata and overlay as usual. The backend owns all state for shards, and the PG
 /// reaches it only through the hooks below. The backend never changes the log or a copy itself: it submits writes
-/// through `PGServices`. Its state is only in memory, and a shard scan restores it after each activation.
+/// through `Replicator`. Its state is only in memory, and a shard scan restores it after each activation.
 ///
 /// | term | meaning |
 /// |---|---|
@@ -16,17 +16,15 @@ import Wire
 /// | layout | an attribute that says for each block whether it is in the overlay, in the base, or a hole |
 /// | fold | encodes the overlay and the old base into a new base |
 /// | shard holder | the OSD to which the map assigns a shard position |
-final class ErasureBackend<Host: PGHost> {
-    private let pg: PGServices<Host>
+final class ErasureBackend<Host: PGHost>: PGComponent<Host>, UsesScheduler, UsesReader, UsesReplicator, UsesRecoverer,
+    UsesScrubber
+{
     private let parts: ErasureParts<Host>
 
-    init(_ pg: PGServices<Host>, scheme: ErasureScheme) {
-        self.pg = pg
-        parts = ErasureParts(pg, scheme: scheme)
+    init(_ context: PGContext<Host>, scheme: ErasureScheme) {
+        parts = ErasureParts(context, scheme: scheme)
+        super.init(context)
     }
-
-    private var host: Host { pg.host }
-    private var store: StoreView<Host> { pg.store }
 
     var scheme: ErasureScheme { parts.scheme }
 
@@ -47,14 +45,14 @@ final class ErasureBackend<Host: PGHost> {
     func sessionReset(with osd: OSDID) { parts.client.resendShardRequests(to: osd) }
 
     func received(_ message: ShardMessage, from osd: OSDID) {
-        guard pg.isActivated else { return }
+        guard isActivated else { return }
         switch message {
         case .reply(let number, let reply):
             parts.client.received(reply, number: number, from: osd)
-        case .stray where !pg.shardHolders.contains(osd):
+        case .stray where !shardHolders.contains(osd):
             if parts.client.addStray(osd) {
                 parts.scanner.requestPass()
-            } else if pg.isClean {
+            } else if recoverer.isClean {
                 parts.scanner.requestPassIfIdle()
             }
         case .stray, .request: break
@@ -63,7 +61,7 @@ final class ErasureBackend<Host: PGHost> {
 
     /// Call this every second on the primary.
     func tick() {
-        guard pg.isActivated else { return }
+        guard isActivated else { return }
         parts.client.endUnansweredCalls()
         parts.reader.restartStalledReads()
         parts.writer.endUnusedChains()
@@ -106,7 +104,7 @@ final class ErasureBackend<Host: PGHost> {
 
     /// A request has ended its use of the object. Call this before waiting requests begin.
     func objectReleased(_ head: ObjectID) {
-        guard !pg.isHeld(head) else { return }
+        guard !scheduler.requests.isHeld(head) else { return }
         parts.bases.releaseDirectWriteBase(of: head)
         parts.writer.endUnusedChain(of: head)
         parts.folds.continueFold(of: head)
@@ -146,12 +144,12 @@ final class ErasureBackend<Host: PGHost> {
             if old != nil, new == nil || old?.base != new?.base || operations.contains(where: { $0.replaces(object) }) {
                 parts.folds.cancelFold(of: object)
             }
-            if old?.base != new?.base, pg.scrubber.damage.objects[object]?.isOfShards == true {
+            if old?.base != new?.base, scrubber.damage.objects[object]?.isOfShards == true {
                 parts.scanner.recheckShards(of: object)
             }
             // The object has just got a layout, so its holes may be reused as overlay slots. Restart the reads that use
             // the old offsets.
-            if old == nil, new != nil, object.snap == .head { pg.invalidateReads(of: object) }
+            if old == nil, new != nil, object.snap == .head { reader.invalidateReads(of: object) }
             if let new, object.snap == .head { parts.folds.recordWrite(to: object, from: old, to: new) }
         }
     }
@@ -165,7 +163,8 @@ final class ErasureBackend<Host: PGHost> {
 
     /// False if the PG is full, and this overwrite would need overlay slots.
     func mayOverwrite(_ request: OperationRequest) -> Bool {
-        !pg.isFull || store.layoutSummary(of: request.object) == nil || parts.writer.mayOverwriteStripes(request)
+        !replicator.isFull || store.layoutSummary(of: request.object) == nil
+            || parts.writer.mayOverwriteStripes(request)
     }
 
     /// False if all stripes of the range were encoded after the head's newest clone was made.
@@ -189,8 +188,8 @@ final class ErasureBackend<Host: PGHost> {
     /// the shard. No fold could free the local overlay. The overlay would grow until the OSD is full, which blocks
     /// writes in all its PGs.
     func shouldRefuseOverlayWrites(of object: ObjectID) -> Bool {
-        guard !pg.isPrimary, isAlmostFull, pg.acting.count(where: { $0 != pg.me }) >= pg.copiesNeeded,
-            let position = pg.shardHolders.firstIndex(of: pg.me), let base = store.layoutSummary(of: object.head)?.base
+        guard !isPrimary, isAlmostFull, acting.count(where: { $0 != me }) >= recoverer.copiesNeeded,
+            let position = shardHolders.firstIndex(of: me), let base = store.layoutSummary(of: object.head)?.base
         else { return false }
         return host.size(of: ShardID(object.head, base, position: position).stored) == nil
     }
@@ -264,7 +263,7 @@ final class ErasureBackend<Host: PGHost> {
     }
 
     var traceSummary: String {
-        "shard holders \(pg.shardHolders), \(parts.folds.count) folds, \(parts.scanner.traceSummary)"
+        "shard holders \(shardHolders), \(parts.folds.count) folds, \(parts.scanner.traceSummary)"
     }
 }
 

@@ -16,16 +16,26 @@ final class ErasureParts<Host: PGHost> {
     private(set) var rebuilder: ShardRebuilder<Host>!
     private(set) var baseSalvager: BaseSalvager<Host>!
 
-    init(_ pg: PGServices<Host>, scheme: ErasureScheme) {
+    init(_ context: PGContext<Host>, scheme: ErasureScheme) {
         self.scheme = scheme
         code = ErasureCode(dataShards: scheme.dataShards, parityShards: scheme.parityShards)
-        client = ShardClient(pg, parts: self)
-        reader = ShardReader(pg, parts: self)
-        writer = ErasureWriter(pg, parts: self)
-        bases = BaseStore(pg, parts: self)
-        folds = FoldScheduler(pg, parts: self)
-        scanner = ShardScanner(pg, parts: self)
-        rebuilder = ShardRebuilder(pg, parts: self)
-        baseSalvager = BaseSalvager(pg, parts: self)
+        client = ShardClient(context, parts: self)
+        reader = ShardReader(context, parts: self)
+        writer = ErasureWriter(context, parts: self)
+        bases = BaseStore(context, parts: self)
+        folds = FoldScheduler(context, parts: self)
+        scanner = ShardScanner(context, parts: self)
+        rebuilder = ShardRebuilder(context, parts: self)
+        baseSalvager = BaseSalvager(context, parts: self)
+    }
+}
+
+/// A part of an `ErasureBackend`.
+class ErasurePart<Host: PGHost>: PGComponent<Host> {
+    unowned(unsafe) let parts: ErasureParts<Host>
+
+    init(_ context: PGContext<Host>, parts: ErasureParts<Host>) {
+        self.parts = parts
+        super.init(context)
     }
 }

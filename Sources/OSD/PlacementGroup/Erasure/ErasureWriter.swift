@@ -29,19 +29,9 @@ enum DirectWriteOutcome {
 ///
 /// In a full PG of a pool with compression, overwrites of coded blocks are direct writes too, however small. So each shard
 /// holder can delay or refuse them before anything changes.
-final class ErasureWriter<Host: PGHost> {
-    private let pg: PGServices<Host>
-    private unowned(unsafe) let parts: ErasureParts<Host>
+final class ErasureWriter<Host: PGHost>: ErasurePart<Host>, UsesScheduler, UsesExecutor, UsesReader, UsesReplicator {
     private var chains = BaseChains()
     private var refused = RefusedOverwrites()
-
-    init(_ pg: PGServices<Host>, parts: ErasureParts<Host>) {
-        self.pg = pg
-        self.parts = parts
-    }
-
-    private var host: Host { pg.host }
-    private var store: StoreView<Host> { pg.store }
 
     // MARK: Writes
 
@@ -79,7 +69,7 @@ final class ErasureWriter<Host: PGHost> {
             }
             overwrite.apply(base, to: &edit)
             // Reads of the stripes' other blocks may use the slots that become free.
-            if edit.layout.slots != old?.slots { pg.invalidateReads(of: object) }
+            if edit.layout.slots != old?.slots { reader.invalidateReads(of: object) }
         } else {
             try apply(changes, to: &edit, direct: execution.directBase)
         }
@@ -140,7 +130,7 @@ final class ErasureWriter<Host: PGHost> {
     // MARK: Full PGs
 
     private var overwritesStripes: Bool {
-        host.compresses(pg.id.pool) && pg.isFull && parts.client.hasEnoughShardHolders
+        host.compresses(id.pool) && replicator.isFull && parts.client.hasEnoughShardHolders
     }
 
     func mayOverwriteStripes(_ request: OperationRequest) -> Bool {
@@ -155,7 +145,7 @@ final class ErasureWriter<Host: PGHost> {
 
     func hasGivenUp(on head: ObjectID) -> Bool { refused.mustFail(head) }
 
-    func retryRefusedOverwrites() { refused.tick().forEach(pg.wake) }
+    func retryRefusedOverwrites() { refused.tick().forEach(scheduler.resumeWaitingRequests) }
 
     private func stripeOverwrite(for changes: [Transaction.Operation], in layout: ObjectLayout, _ execution: Execution)
         -> StripeOverwrite?
@@ -178,13 +168,17 @@ final class ErasureWriter<Host: PGHost> {
                 host.occurred(.directWrite)
                 parts.bases.retainForWrite(of: head, naming: base)
             }
-            pg.continueWrite(&execution)
+            executor.continueWrite(&execution)
         }
         if execution.overwritesStripes {
             releasePreparedBases(of: head)
             parts.bases.storeBase(plan, data: data, of: head, for: .overwrite) { [unowned self] base in
                 refused.record(isStored: base != nil, head)
-                if let base { resume(.stored(base)) } else { pg.restartWrite(execution) }
+                if let base {
+                    resume(.stored(base))
+                } else {
+                    scheduler.restartRequest(execution.request, execution.client)
+                }
             }
             return
         }
@@ -204,15 +198,16 @@ final class ErasureWriter<Host: PGHost> {
     /// Stores bases in advance for the writes that wait for the object lock. Stops at the first request that is not a
     /// write of whole stripes.
     func storeBasesAhead(of head: ObjectID) {
-        guard let chain = chains[head], chain.last != nil, chain.links.count < BaseChains.longest, pg.hasSpace else {
+        guard let chain = chains[head], chain.last != nil, chain.links.count < BaseChains.longest, replicator.hasSpace
+        else {
             return
         }
         var plan = EncodingPlan(
             source: chain.last, chunkSize: host.tuning.erasure.chunkSize, dataShards: parts.scheme.dataShards)
-        for request in pg.waitingRequests(for: head, limit: BaseChains.longest)
+        for request in scheduler.requests.waitingRequests(for: head).prefix(BaseChains.longest).map({ $0.request })
         where !chain.links.contains(where: { $0.request == request.id }) {
             guard request.steps.count == 1, case .write(let offset, let data) = request.steps[0], !data.isEmpty,
-                Int(offset) % plan.stripeSize == 0, data.count % plan.stripeSize == 0, !pg.isFenced(request)
+                Int(offset) % plan.stripeSize == 0, data.count % plan.stripeSize == 0, !isFenced(request)
             else { return }
             plan.stripes = Array(Int(offset) / plan.stripeSize..<(Int(offset) + data.count) / plan.stripeSize)
             let link = BaseChains.PreparedBase(for: request.id, plan)
@@ -227,7 +222,9 @@ final class ErasureWriter<Host: PGHost> {
 
     /// Releases the bases that were stored in advance, if no request holds or waits for the object lock.
     func endUnusedChain(of head: ObjectID) {
-        if chains[head] != nil, !pg.isHeld(head), !pg.isAwaited(head) { releasePreparedBases(of: head) }
+        if chains[head] != nil, !scheduler.requests.isHeld(head), !scheduler.requests.hasWaitingRequests(head) {
+            releasePreparedBases(of: head)
+        }
     }
 
     private func releasePreparedBases(of head: ObjectID) {

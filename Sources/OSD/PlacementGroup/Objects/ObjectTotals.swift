@@ -80,7 +80,21 @@ struct ObjectTotals {
     }
 }
 
-extension PlacementGroup {
+/// Counts the objects of the PG, in steps between other work.
+final class ObjectCounter<Host: PGHost>: PGComponent<Host> {
+    /// The size of the PG, as far as the primary has counted.
+    private(set) var totals = ObjectTotals()
+
+    /// Forgets all counts, because the PG covers other objects now.
+    func reset() { totals = ObjectTotals() }
+
+    /// Ends the count with the interval, because another primary may change many objects.
+    func cancel() { totals = isPrimary ? ObjectTotals(after: totals) : ObjectTotals() }
+
+    func recordChange(from before: VersionBytes?, to after: VersionBytes?) {
+        totals.recordChange(from: before, to: after)
+    }
+
     /// Starts a new count, in steps.
     func startCountingObjects() {
         totals = ObjectTotals(after: totals)
@@ -89,10 +103,7 @@ extension PlacementGroup {
 
     func continueCountingObjects() {
         guard isActivated, !totals.isDone else { return }
-        let hasClones = !host.pgKeys(
-            id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd, limit: 1
-        ).isEmpty
-        if hasClones || isErasureCoded {
+        if !snapIndex.isEmpty || isErasureCoded {
             countVersions()
         } else {
             totals.add(host.count(in: range, after: totals.cursor, limit: ScrubLimits.counted))
@@ -109,5 +120,13 @@ extension PlacementGroup {
         (count.objects, count.bytes) = (objects.count, sum.whole)
         if objects.count == ScrubLimits.countedVersions { count.last = objects.last }
         totals.add(count, details: sum)
+    }
+
+    /// Estimates how many objects come after `reached`, assuming that hashes are spread evenly.
+    func estimatedObjects(after reached: ObjectID?, of objects: UInt64) -> UInt64 {
+        guard let reached else { return objects }
+        let whole = UInt64(range.lastReversedHash - range.firstReversedHash) + 1
+        let left = UInt64(range.lastReversedHash - min(reached.reversedHash, range.lastReversedHash))
+        return (objects.multipliedFullWidth(by: left).low / whole)
     }
 }

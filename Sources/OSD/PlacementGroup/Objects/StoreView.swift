@@ -11,7 +11,7 @@ struct StoreView<Host: PGHost> {
     unowned(unsafe) let host: Host
     /// Zero in a replicated pool.
     private let dataShards: Int
-    private var isErasureCoded: Bool { dataShards != 0 }
+    var isErasureCoded: Bool { dataShards != 0 }
 
     init(host: Host, erasure: ErasureScheme?) {
         self.host = host

@@ -1,5 +1,4 @@
 import ClusterMap
-import DequeModule
 import Protocol
 import Storage
 import Wire
@@ -13,11 +12,8 @@ import Wire
 /// is of no use. The merged log is empty except for remembered requests. It begins with a version that is newer than
 /// all of the parts, and the same on every OSD.
 extension PlacementGroup {
-    /// True while the PG is paused for a merge and writes nothing.
-    var isPausedForMerge: Bool { intervals.current.isPausedForMerge }
-
     /// True when all members have the PG's newest version, and keep it until the merge.
-    var isReadyToMerge: Bool { isPausedForMerge && isClean && writes.isEmpty }
+    var isReadyToMerge: Bool { isPausedForMerge && recoverer.isClean && replicator.writes.isEmpty }
 
     /// Merges the source PGs into this one; call it before the epoch's `advance`. While the OSD catches up on past
     /// maps, copies that are already newer on disk stay as they are.
@@ -45,13 +41,13 @@ extension PlacementGroup {
     private func mergeCopies(_ parts: [PlacementGroup], _ pool: Pool, _ version: Version, _ isWhole: Bool) {
         if !isWhole {
             host.occurred(.mergedOutOfStep)
-            for part in parts { invalidateVersions(of: part.missing, beyond: .nothing) }
+            for part in parts { keeper.invalidateVersions(of: part.missing, beyond: .nothing) }
         }
-        for part in parts where part !== self { addToIndex(part.index.map(\.key)) }
+        for part in parts where part !== self { addToIndex(part.snapIndex.entries.map(\.key)) }
         let requests = isWhole ? Self.newestDups(by: parts) : []
         copy.mergeCopies(isWhole ? parts.map(\.copy) : nil, at: version)
         storeDups(requests, of: version.epoch)
-        endRemoval()
+        keeper.endRemoval()
         scrubber.merge(isWhole ? parts.map(\.damage) : [])
         let trimmed = parts.map { $0.trimmer.trimmed }
         trimmer.reset(to: isWhole ? trimmed.dropFirst().reduce(trimmed[0]) { $0.intersection($1) } : SnapIntervals())
@@ -62,14 +58,14 @@ extension PlacementGroup {
         keys += trimmer.trimmed.runs.map { PGKeys.trimmed($0) }
         let older = isWhole ? PGKeys.requests(Version(epoch: version.epoch, counter: 0)) : PGKeys.requestsEnd
         let ended = parts.filter { $0 !== self }.map { Transaction.Operation.removeGroup($0.id) }
-        commit(
+        keeper.commit(
             Transaction(
                 [
                     .removePGKeys(id, from: PGKeys.logStart, to: PGKeys.requestsStart),
                     .removePGKeys(id, from: PGKeys.requestsStart, to: older),
                     .removePGKeys(id, from: PGKeys.trimmedStart, to: PGKeys.inconsistentEnd),
                     .setPGKeys(id, entries: keys),
-                ] + ended), .unawaited)
+                ] + ended))
     }
 
     /// Adds the dups of the merged PGs, in pieces that fit a transaction. Storing them before the merge itself is
@@ -80,7 +76,7 @@ extension PlacementGroup {
             number += 1
             let upTo = Version(epoch: epoch, counter: number)
             let batch = PGLog.DupBatch(upTo: upTo, requests: Array(rest.prefix(PGLimits.requestsPerBatch)))
-            commit(Transaction([copy.addDups(batch)]), .unawaited)
+            keeper.commit(Transaction([copy.addDups(batch)]))
             rest = rest.dropFirst(PGLimits.requestsPerBatch)
         }
     }
@@ -100,13 +96,13 @@ extension PlacementGroup {
 
     /// Ends the PG in memory. Its copy has been merged, or belongs to a newer PG with the same number.
     private func discardInMemoryState() {
-        intervals.markPGRemoved()
-        copy = LocalCopy(of: id, cutAt: interval)
-        endRemoval()
+        status.intervals.markPGRemoved()
+        copy.reset(of: id, cutAt: interval)
+        keeper.endRemoval()
         trimmer.reset(to: SnapIntervals())
         if hasStarted { enterInterval() }
         scrubber.reset(to: KnownDamage(of: id))
         // Pending transactions now belong to the merged PG, so their completions trigger nothing.
-        commits = Deque(repeating: .unawaited, count: commits.count)
+        keeper.ignorePendingCommits()
     }
 }

@@ -35,7 +35,7 @@ extension PlacementGroup {
     /// Initializes this child PG from its part of the parent, `whole`.
     private func initializeAsChild(of whole: PlacementGroup, _ pool: Pool, at epoch: Epoch) {
         func isOwn(_ object: ObjectID) -> Bool { pool.group(ofHash: object.hash) == id }
-        copy = whole.copy.splitChild(of: id, at: epoch, where: isOwn)
+        copy.takePart(of: whole.copy, for: id, at: epoch, where: isOwn)
         scrubber.reset(to: whole.damage.part(of: id, where: isOwn))
         trimmer.reset(to: whole.trimmer.trimmed)
         var keys = [PGKeys.entry(info), PGKeys.entry(range), PGKeys.entry(damage.record)]
@@ -43,9 +43,9 @@ extension PlacementGroup {
         keys += log.trimmed.map { PGKeys.entry($0) } + log.entries.map { PGKeys.entry($0) }
         keys += missing.values.map { PGKeys.entry($0) } + damage.entries
         // What an interrupted attempt left behind must not be mixed with the new keys.
-        commit(Transaction([.removePGKeys(id, from: PGKeys.info, to: PGKeys.inconsistentEnd)]), .unawaited)
-        addToIndex(whole.index.lazy.filter { isOwn($0.clone) }.map(\.key))
-        commit(Transaction([.setPGKeys(id, entries: keys)]), .unawaited)
+        keeper.commit(Transaction([.removePGKeys(id, from: PGKeys.info, to: PGKeys.inconsistentEnd)]))
+        addToIndex(whole.snapIndex.entries.lazy.filter { isOwn($0.clone) }.map(\.key))
+        keeper.commit(Transaction([.setPGKeys(id, entries: keys)]))
     }
 
     /// Adds a part of another PG's snapshot index, in pieces that fit a transaction. These keys have no meaning
@@ -53,16 +53,8 @@ extension PlacementGroup {
     func addToIndex(_ keys: some Sequence<Bytes>) {
         var rest = keys.map { KeyValue($0, .empty) }[...]
         while !rest.isEmpty {
-            commit(
-                Transaction([.setPGKeys(id, entries: Array(rest.prefix(PGLimits.keysPerTransaction)))]), .unawaited)
+            keeper.commit(Transaction([.setPGKeys(id, entries: Array(rest.prefix(PGLimits.keysPerTransaction)))]))
             rest = rest.dropFirst(PGLimits.keysPerTransaction)
-        }
-    }
-
-    /// The keys of the snapshot index, with their clones.
-    var index: [(key: Bytes, clone: ObjectID)] {
-        host.pgKeys(id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd).map {
-            ($0.key, decodeIndexKey(by: $0.key).clone)
         }
     }
 
@@ -81,13 +73,13 @@ extension PlacementGroup {
         func remove(_ key: Bytes) { steps.append(PGKeys.removal(of: key, in: id)) }
         for object in missing.keys.sorted() where !isOwn(object) { remove(PGKeys.missing(object)) }
         for object in damage.objects.keys.sorted() where !isOwn(object) { remove(PGKeys.inconsistentKey(object)) }
-        steps += removals(fromIndex: index.map { ($0.key, isOwn($0.clone)) })
+        steps += removals(fromIndex: snapIndex.entries.map { ($0.key, isOwn($0.clone)) })
         let foreign = log.entries.filter { !isOwn($0.object) }
         copy.shrinkAfterSplit(at: epoch, where: isOwn)
         scrubber.split(keeping: isOwn)
         var keys = foreign.map { PGKeys.entry($0.asNoOp) }
         keys += [PGKeys.entry(info), PGKeys.entry(ObjectRange(of: id, in: pool))]
         steps.append(.setPGKeys(id, entries: keys))
-        commit(Transaction(steps), .unawaited)
+        keeper.commit(Transaction(steps))
     }
 }

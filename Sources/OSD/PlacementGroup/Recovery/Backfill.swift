@@ -46,8 +46,7 @@ struct Backfill {
     }
 }
 
-/// The backfill state. On the primary: the targets, which are backfilled one at a time. On a target: whether it has
-/// space.
+/// The members that the primary backfills, one at a time.
 struct Backfills {
     private(set) var current: Backfill?
     /// Members that still have to be backfilled.
@@ -56,11 +55,6 @@ struct Backfills {
     private var eligibleTargetCount = 0
     /// Members that had no space for a backfill when they were last asked.
     private(set) var full: Set<OSDID> = []
-    /// True if this copy has refused a backfill in this interval, because its remaining space is reserved for clients.
-    private(set) var wasRefused = false
-    /// True if this copy has had no space for an object of its backfill since it last refused a reservation.
-    private(set) var hasRefusedObject = false
-
     /// For each full member: the end of the log when its last pruning began, and the earliest time for the next one.
     private var prunings: [OSDID: (version: Version, notBefore: UInt64)] = [:]
 
@@ -173,7 +167,6 @@ struct Backfills {
     }
 
     /// The member did not get the data of a write. True when the object is in its window, and now has to be sent.
-    @discardableResult
     mutating func markMissing(_ object: ObjectID, on osd: OSDID) -> Bool {
         guard current?.target == osd, current?.isInWindow(object) == true else { return false }
         return current?.pending.insert(object).inserted == true
@@ -204,12 +197,4 @@ struct Backfills {
             current?.stage = .storing
         }
     }
-
-    // MARK: The member that is backfilled
-
-    /// Records that this copy has refused a backfill for lack of space.
-    mutating func recordRefusal() { (wasRefused, hasRefusedObject) = (true, false) }
-
-    /// Records that this copy has had no space for an object of its backfill.
-    mutating func recordRefusedObject() { hasRefusedObject = true }
 }

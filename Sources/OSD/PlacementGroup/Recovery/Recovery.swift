@@ -6,7 +6,7 @@ import Wire
 /// pulls those that it lacks itself, and pushes them to the others. Clients are served meanwhile, and objects that they
 /// wait for come first.
 ///
-/// Only this type changes this state. It has no side effects: the PG asks what comes next, and reports what has
+/// Only this type changes this state. It has no side effects: `Recoverer` asks what comes next, and reports what has
 /// happened.
 struct Recovery {
     /// False when every member has everything.

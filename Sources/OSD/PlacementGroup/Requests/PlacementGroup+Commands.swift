@@ -6,7 +6,7 @@ import Wire
 extension PlacementGroup {
     /// Executes a command, in any state of the PG.
     func executeAdminCommand(_ command: PGCommand, _ request: OperationRequest, _ client: SessionID) {
-        guard request.steps.count == 1 else { return sendReply(request, client, errno: Errno.invalid) }
+        guard request.steps.count == 1 else { return scheduler.sendReply(request, client, errno: Errno.invalid) }
         var output = Bytes.empty
         switch command {
         case .scrub: scrubber.requestScrub(.shallow)
@@ -14,8 +14,8 @@ extension PlacementGroup {
         case .repair: scrubber.requestScrub(.repair)
         case .query: output = report.encoded
         case .listInconsistent(let after): output = inconsistencies(after: after).encoded
-        case .listUnfound(let after): output = listUnfound(after: after).encoded
-        case .giveUpUnfound(let decision): return giveUpUnfound(decision, request, client)
+        case .listUnfound(let after): output = resolver.listUnfound(after: after).encoded
+        case .giveUpUnfound(let decision): return resolver.giveUpUnfound(decision, request, client) { statistics }
         }
         host.reply(
             OperationReply(

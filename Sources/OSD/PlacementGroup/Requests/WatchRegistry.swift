@@ -39,20 +39,12 @@ struct Notification {
 ///
 /// An object's watchers are stored in an attribute, so they outlive the primary. Their sessions, their timeouts and the
 /// notifications are only in memory, and last for one interval.
-final class WatchRegistry<Host: PGHost> {
-    private let pg: PGServices<Host>
+final class WatchRegistry<Host: PGHost>: PGComponent<Host>, UsesScheduler, UsesExecutor {
     /// Watches that were registered or renewed here.
     private var watches: [WatchKey: WatchState] = [:]
     /// Notifications that some watchers have not answered yet, by number.
     private var notifications: [UInt64: Notification] = [:]
     private var nextNotification: UInt64 = 0
-
-    init(_ pg: PGServices<Host>) {
-        self.pg = pg
-    }
-
-    private var host: Host { pg.host }
-    private var store: StoreView<Host> { pg.store }
 
     /// Forgets all sessions and notifications, because the interval ends.
     func cancel() {
@@ -91,7 +83,7 @@ final class WatchRegistry<Host: PGHost> {
     }
 
     private func hasWatchEnded(_ key: WatchKey, _ state: WatchState, _ now: UInt64) -> Bool {
-        state.isOver || (now - state.seen > state.timeout && !pg.isBeingRenewed(key))
+        state.isOver || (now - state.seen > state.timeout && !scheduler.isBeingRenewed(key))
             || (host.hasBlocklist && host.isBlocklisted(key.client))
     }
 
@@ -155,7 +147,7 @@ final class WatchRegistry<Host: PGHost> {
     /// Call this several times a second: ends watches that were not renewed, and notifications whose timeout has
     /// passed.
     func tick() {
-        guard pg.phase == .active, !watches.isEmpty || !notifications.isEmpty else { return }
+        guard phase == .active, !watches.isEmpty || !notifications.isEmpty else { return }
         let now = host.nowMilliseconds
         // A throttled client cannot renew its watch, so its timeout restarts when the OSD reads from it again.
         for (key, state) in watches where !state.isOver && host.isUnread(state.client) {
@@ -179,7 +171,7 @@ final class WatchRegistry<Host: PGHost> {
     /// Removes ended watches from the stored list, so that the next primary does not consider them alive. If the object
     /// is in use, this happens later.
     private func removeEndedWatches(of object: ObjectID) {
-        guard pg.mayUpdateWatchers(of: object) else { return }
+        guard scheduler.mayUpdateWatchers(of: object) else { return }
         let before = store.objectInfo(of: object)
         var draft = ObjectDraft(
             object, exists: before.version != .zero && !before.flags.contains(.isWhiteout), flags: before.flags)
@@ -187,7 +179,7 @@ final class WatchRegistry<Host: PGHost> {
             let (stored, live) = (watchers(in: draft), liveWatchers(in: draft))
             if stored != live {
                 draft.append(.setAttribute(object, name: Name.watchersAttribute, value: Self.encode(live)))
-                pg.submitInternalWrite(&draft, before: before)
+                executor.submitInternalWrite(&draft, before: before)
             }
         }
         for key in watches.keys where key.object == object && watches[key]?.isOver == true { watches[key] = nil }
@@ -201,20 +193,20 @@ final class WatchRegistry<Host: PGHost> {
         _ request: OperationRequest, _ client: SessionID, _ payload: Bytes, timeoutMilliseconds: UInt32,
         in draft: ObjectDraft
     ) {
-        defer { pg.endRead(request) }
-        guard request.steps.count == 1 else { return pg.sendReply(request, client, errno: Errno.invalid) }
-        guard draft.exists else { return pg.sendReply(request, client, errno: Errno.noEntry) }
+        defer { scheduler.endRead(request) }
+        guard request.steps.count == 1 else { return scheduler.sendReply(request, client, errno: Errno.invalid) }
+        guard draft.exists else { return scheduler.sendReply(request, client, errno: Errno.noEntry) }
         if let number = notifications.first(where: { $0.value.request == request.id })?.key {
             // The notifier repeats its request on a new session: the reply goes there.
             notifications[number]?.client = client
             return
         }
         guard notifications.count < PGLimits.notifications else {
-            return pg.sendReply(request, client, errno: Errno.busy)
+            return scheduler.sendReply(request, client, errno: Errno.busy)
         }
         // The interval keeps the numbers of this primary distinct from those of the next.
         nextNotification += 1
-        let number = UInt64(pg.interval.rawValue) << 32 | nextNotification & UInt64(UInt32.max)
+        let number = UInt64(interval.rawValue) << 32 | nextNotification & UInt64(UInt32.max)
         let timeout = timeoutMilliseconds == 0 ? PGLimits.notifyMilliseconds : timeoutMilliseconds
         let notification = Notification(
             object: draft.object, request: request.id, client: client, payload: payload,
@@ -247,8 +239,8 @@ final class WatchRegistry<Host: PGHost> {
     /// Handles a watcher's notify ack. A late ack for a finished notification is not an error.
     func handleNotifyAck(_ request: OperationRequest, _ client: SessionID) {
         guard request.steps.count == 1, case .acknowledge(let number, let cookie, let payload) = request.steps[0]
-        else { return pg.sendReply(request, client, errno: Errno.invalid) }
-        pg.sendReply(request, client, errno: 0)
+        else { return scheduler.sendReply(request, client, errno: Errno.invalid) }
+        scheduler.sendReply(request, client, errno: 0)
         guard var notification = notifications[number], notification.object == request.object,
             let index = notification.awaited.firstIndex(where: { $0.client == request.id.client && $0.cookie == cookie }
             )
@@ -278,7 +270,7 @@ final class WatchRegistry<Host: PGHost> {
         notification.result.missed += notification.awaited
         host.reply(
             OperationReply(
-                number: notification.request.number, outcome: .done(errno: 0), version: pg.lastUpdate,
+                number: notification.request.number, outcome: .done(errno: 0), version: lastUpdate,
                 outputs: [notification.result.encoded]), to: notification.client)
     }
 }

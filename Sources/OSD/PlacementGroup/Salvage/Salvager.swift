@@ -46,8 +46,9 @@ private struct CopySearch {
 /// If every copy has read errors, the primary searches its own for bad blocks, and patches them from the others. The
 /// search is part of the object's read error check, so no write is in progress. Blocks that no OSD can read are listed
 /// as unfound. They are given up only at an administrator's command.
-final class Salvager<Host: PGHost> {
-    private let pg: PGServices<Host>
+final class Salvager<Host: PGHost>: PGComponent<Host>, UsesKeeper, UsesPeerer, UsesReader, UsesReplicator,
+    ReadsRecovery, UsesRecoverer, UsesResolver, UsesScrubber, UsesErasure
+{
     private var losses: [ObjectID: BlockLoss] = [:]
     private var copySearches: [ObjectID: CopySearch] = [:]
     /// Versions whose copies are compared again after a patch. That comparison begins no further search.
@@ -60,13 +61,6 @@ final class Salvager<Host: PGHost> {
     /// The writes that have given up blocks, until the command has reported them.
     private var givenUp: [Version] = []
     private var stalledReads = StalledReads()
-
-    init(_ pg: PGServices<Host>) {
-        self.pg = pg
-    }
-
-    private var host: Host { pg.host }
-    private var store: StoreView<Host> { pg.store }
 
     /// The versions that have both readable and unreadable blocks.
     var partlyReadable: [ObjectID] { losses.filter { !$0.value.isTotal }.map(\.key) }
@@ -82,7 +76,7 @@ final class Salvager<Host: PGHost> {
         (losses, copySearches, prepared) = ([:], [:], [:])
         (patched, confirmed, givenUp) = ([], [], [])
         stalledReads = StalledReads()
-        pg.erasure?.cancelSalvage()
+        erasure?.cancelSalvage()
     }
 
     // MARK: Searches in copies
@@ -93,7 +87,7 @@ final class Salvager<Host: PGHost> {
         let isAfterPatch = patched.remove(object) != nil
         guard let finding, needsCopySearch(finding) else {
             forgetLoss(of: object, isInBase: false)
-            if pg.erasure?.hasBadBase(object) != true { confirmed.remove(object) }
+            if erasure?.hasBadBase(object) != true { confirmed.remove(object) }
             return false
         }
         let isKnown = losses[object].map { loss in
@@ -102,11 +96,13 @@ final class Salvager<Host: PGHost> {
         }
         guard !isAfterPatch, isKnown != true || confirmed.contains(object) else { return false }
         // The comparison does not wait for slow strays.
-        let silent = pg.comparedOSDs(of: .object(object)).filter { osd in !finding.shards.contains { $0.osd == osd } }
-        let others = finding.shards.filter { $0.osd != pg.me && $0.errors == .readError }.map(\.osd) + silent.sorted()
+        let silent = scrubber.comparedOSDs(of: .object(object)).filter { osd in
+            !finding.shards.contains { $0.osd == osd }
+        }
+        let others = finding.shards.filter { $0.osd != me && $0.errors == .readError }.map(\.osd) + silent.sorted()
         let stored = host.extents(of: object, offset: 0, length: host.size(of: object) ?? 0)
         let version = store.version(of: object)
-        let current = ([pg.me] + others).map { BlockSource(osd: $0, object: object, version: version) }
+        let current = ([me] + others).map { BlockSource(osd: $0, object: object, version: version) }
         copySearches[object] = CopySearch(
             version: version, ranges: RangeSearch(of: stored),
             sources: ArraySlice(current + outdatedCopies(of: object, at: version)))
@@ -118,10 +114,10 @@ final class Salvager<Host: PGHost> {
     /// since.
     private func outdatedCopies(of object: ObjectID, at version: Version) -> [BlockSource] {
         var changes = MissedChanges()
-        changes.indexNewEntries(pg.log) { $0.head == object.head }
-        return pg.members.compactMap { member in
-            guard member.osd != pg.me, let copy = member.missing.outdatedCopy(of: object),
-                !pg.scrubber.damage.needsRepair(copy.object, on: member.osd)
+        changes.indexNewEntries(log) { $0.head == object.head }
+        return members.compactMap { member in
+            guard member.osd != me, let copy = member.missing.outdatedCopy(of: object),
+                !scrubber.damage.needsRepair(copy.object, on: member.osd)
             else { return nil }
             let base = PushBase(snap: copy.object.snap, version: copy.have)
             return changes.changedRanges(of: object, at: version, since: base, acrossClones: true).map {
@@ -131,20 +127,20 @@ final class Salvager<Host: PGHost> {
     }
 
     private func needsCopySearch(_ finding: InconsistentObject) -> Bool {
-        salvagesBlocks && !finding.isRepairable && pg.missing[finding.object] == nil
-            && finding.shards.contains { $0.osd == pg.me && $0.errors == .readError }
+        salvagesBlocks && !finding.isRepairable && missing[finding.object] == nil
+            && finding.shards.contains { $0.osd == me && $0.errors == .readError }
     }
 
     /// No member could send an object that this primary lacks. A member's copy may be partly readable, but only a
     /// primary can salvage its copy. So that member becomes the primary.
     func handOverToDamagedCopy(of object: ObjectID) {
-        if salvagesBlocks, pg.missing[object]?.need != store.version(of: object) { pg.handOverPrimaryRole() }
+        if salvagesBlocks, missing[object]?.need != store.version(of: object) { peerer.handOverPrimaryRole() }
     }
 
     /// Checks the inconsistent objects that only a search can repair.
     func searchListedCopies() {
-        for object in pg.scrubber.damage.objects.values.filter(needsCopySearch).map(\.object).sorted() {
-            pg.scrubber.repeatReadErrorCheck(object)
+        for object in scrubber.damage.objects.values.filter(needsCopySearch).map(\.object).sorted() {
+            scrubber.repeatReadErrorCheck(object)
         }
     }
 
@@ -158,7 +154,7 @@ final class Salvager<Host: PGHost> {
             }
             search.ranges = RangeSearch(of: unreadable.ranges, skipping: source.stale)
         }
-        search.read = (pg.nextSerial(), host.nowMilliseconds)
+        search.read = (nextSerial(), host.nowMilliseconds)
         copySearches[object] = search
         requestBlocks(for: search)
     }
@@ -168,25 +164,25 @@ final class Salvager<Host: PGHost> {
         let read = BlockRead(
             serial: search.read.serial, object: source.object, version: source.version,
             blocks: BlockSpan(touching: range))
-        source.osd == pg.me ? readBlocks(read, for: pg.me) : pg.send(.scrub(.readBlocks(read)), to: source.osd)
+        source.osd == me ? readBlocks(read, for: me) : send(.scrub(.readBlocks(read)), to: source.osd)
     }
 
     /// Reads this OSD's copy for the primary. That fails if the copy has another version.
     func readBlocks(_ read: BlockRead, for osd: OSDID) {
-        guard pg.range.contains(read.object) else { return }
+        guard range.contains(read.object) else { return }
         let pending = PendingRead(
             purpose: .blocks { [unowned self] outcome in
                 var data: Bytes?
                 if case .data(let bytes) = outcome, store.version(of: read.object) == read.version { data = bytes }
-                osd == pg.me
-                    ? blocksRead(serial: read.serial, data, by: pg.me)
-                    : pg.send(.scrub(.blocks(serial: read.serial, data)), to: osd)
+                osd == me
+                    ? blocksRead(serial: read.serial, data, by: me)
+                    : send(.scrub(.blocks(serial: read.serial, data)), to: osd)
             })
-        let (bytes, number) = (read.blocks.bytes, pg.newRead(pending))
+        let (bytes, number) = (read.blocks.bytes, reader.registerRead(pending))
         guard store.version(of: read.object) == read.version else {
-            return pg.readCompleted(number, .failed("another version"))
+            return reader.readCompleted(number, .failed("another version"))
         }
-        host.read(read.object, offset: bytes.lowerBound, length: bytes.count, number: number, for: pg.slot)
+        host.read(read.object, offset: bytes.lowerBound, length: bytes.count, number: number, for: slot)
     }
 
     /// Handles the result of a read; nil if it has failed.
@@ -196,8 +192,8 @@ final class Salvager<Host: PGHost> {
         else { return }
         guard store.version(of: object) == search.version else { return endCopySearch(of: object, nil) }
         // An outdated copy may end within a block.
-        let data = data.flatMap { osd == pg.me || covers($0, range, of: object) ? $0 : nil }
-        if let data, osd != pg.me {
+        let data = data.flatMap { osd == me || covers($0, range, of: object) ? $0 : nil }
+        if let data, osd != me {
             guard patch(object, range, with: data) else { return endCopySearch(of: object, nil) }
             search.hasPatched = true
         } else if let data, range.count <= PGLimits.unitSize, patch(object, range, with: data) {
@@ -215,7 +211,7 @@ final class Salvager<Host: PGHost> {
             .zero(object, offset: range.lowerBound, length: UInt64(range.count)),
             .write(object, offset: range.lowerBound, data: data),
         ])
-        return covers(data, range, of: object) && pg.patchLocalCopy(of: object, with: transaction)
+        return covers(data, range, of: object) && keeper.patchLocalCopy(of: object, with: transaction)
     }
 
     private func covers(_ data: Bytes, _ range: Range<UInt64>, of object: ObjectID) -> Bool {
@@ -252,13 +248,13 @@ final class Salvager<Host: PGHost> {
                 hasWritten = giveUpConfirmedLoss(of: object, after: zeros)
             } else if !zeros.isEmpty {
                 // Only free slots of an overlay are bad.
-                hasWritten = pg.patchLocalCopy(of: object, with: Transaction(zeros))
+                hasWritten = keeper.patchLocalCopy(of: object, with: Transaction(zeros))
             }
         }
         confirmed.remove(object)
-        guard hasWritten || search.hasPatched else { return pg.scrubber.concludeReadErrorCheck(object) }
+        guard hasWritten || search.hasPatched else { return scrubber.concludeReadErrorCheck(object) }
         patched.insert(object)
-        pg.scrubber.restartReadErrorCheck(object)
+        scrubber.restartReadErrorCheck(object)
     }
 
     // MARK: Results
@@ -289,20 +285,22 @@ final class Salvager<Host: PGHost> {
             let current = store.version(of: object), age = (host.nowMilliseconds - loss.foundAt) / 1000
             if current == .zero || loss.base != nil && loss.base != store.layoutSummary(of: object)?.base {
                 losses[object] = nil
-                pg.erasure?.lossResolved()
+                erasure?.lossResolved()
             } else if age >= (current == loss.version ? SalvageLimits.idleSeconds : SalvageLimits.writtenSeconds) {
                 searchAgain(object)
             }
         }
-        pg.erasure?.continueSalvage()
-        for read in stalledReads.takeRestartable(now: host.nowMilliseconds, outlook: outlook) { pg.restartRead(read) }
+        erasure?.continueSalvage()
+        for read in stalledReads.takeRestartable(now: host.nowMilliseconds, outlook: outlook) {
+            reader.restartRead(read)
+        }
     }
 
     private func searchAgain(_ object: ObjectID) {
         if hasBadCopies(object) {
-            pg.scrubber.repeatReadErrorCheck(object)
+            scrubber.repeatReadErrorCheck(object)
         } else {
-            pg.erasure?.queueBadBlockSearch(of: object)
+            erasure?.queueBadBlockSearch(of: object)
         }
     }
 
@@ -314,15 +312,15 @@ final class Salvager<Host: PGHost> {
         // A waiting write would also stop the backfill of the other objects.
         guard !request.isWrite else { return false }
         host.waits(request, from: client, for: .recovery)
-        stalledReads.add(pg.newRead(read), of: version, now: host.nowMilliseconds)
+        stalledReads.add(reader.registerRead(read), of: version, now: host.nowMilliseconds)
         return true
     }
 
     private func outlook(for version: ObjectID) -> StalledReads.Outlook {
-        guard let finding = pg.scrubber.damage.objects[version], !finding.isOfShards, !finding.isRepairable,
+        guard let finding = scrubber.damage.objects[version], !finding.isOfShards, !finding.isRepairable,
             store.version(of: version) != .zero
         else { return .nothingToAwait }
-        let holders = pg.absentHolders(since: oldestUsefulEpoch(of: version))
+        let holders = peerer.absentHolders(since: oldestUsefulEpoch(of: version))
         return holders.isEmpty ? .nothingToAwait : holders.allSatisfy(host.isUp) ? .holderIsSilent : .holderIsDown
     }
 
@@ -336,7 +334,7 @@ final class Salvager<Host: PGHost> {
     /// The unfound versions that have readable blocks, or may have some. They are never removed as a whole.
     var salvageableVersions: Set<ObjectID> {
         guard salvagesBlocks else { return [] }
-        return Set(partlyReadable + (pg.erasure?.versionsWithoutBase ?? []).filter { !isWhollyLost($0) })
+        return Set(partlyReadable + (erasure?.versionsWithoutBase ?? []).filter { !isWhollyLost($0) })
     }
 
     /// True if a search has found nothing readable, and nothing was written since.
@@ -346,15 +344,17 @@ final class Salvager<Host: PGHost> {
 
     /// OSDs that may have blocks of this version, and cannot be asked.
     func absentHolders(ofBlocksOf object: ObjectID) -> [OSDID] {
-        guard hasBadCopies(object) else { return pg.erasure?.downShardHolders ?? [] }
-        let current = pg.absentHolders(since: store.version(of: object).epoch)
-        return pg.absentHolders(since: oldestUsefulEpoch(of: object)).filter { current.contains($0) || !host.isUp($0) }
+        guard hasBadCopies(object) else { return erasure?.downShardHolders ?? [] }
+        let current = peerer.absentHolders(since: store.version(of: object).epoch)
+        return peerer.absentHolders(since: oldestUsefulEpoch(of: object)).filter {
+            current.contains($0) || !host.isUp($0)
+        }
     }
 
     /// Searches these versions once more, and gives up the blocks that are still unreadable. The command is repeated
     /// until every member has stored that.
     func confirmLosses(of versions: Set<ObjectID>) -> UnfoundCounts {
-        let stored = givenUp.count { $0 <= pg.leastCommitted }
+        let stored = givenUp.count { $0 <= replicator.leastCommitted }
         givenUp.removeFirst(stored)
         confirmed.formUnion(versions)
         versions.sorted().forEach(searchAgain)
@@ -366,8 +366,8 @@ final class Salvager<Host: PGHost> {
         guard let loss = losses[object], prepared[object]?.version == store.version(of: object) else {
             return false
         }
-        return host.nowMilliseconds - loss.foundAt < PGLimits.maxSearchAge && pg.missing[object] == nil
-            && pg.isSearchExhausted(for: object)
+        return host.nowMilliseconds - loss.foundAt < PGLimits.maxSearchAge && missing[object] == nil
+            && recovery.unfound.isSearchExhausted(object)
     }
 
     /// Marks the unreadable blocks as lost, if an administrator has confirmed that. True if it has written.
@@ -387,13 +387,13 @@ final class Salvager<Host: PGHost> {
         operations.append(store.operationToSet(lostBlocks: lost, of: object))
         // This may be the only copy, and peering could discard an ordinary write to it. So use the two steps of a
         // revert.
-        guard !pg.isMissingOnAnyMember(object) else {
+        guard !recoverer.isMissingOnAnyMember(object) else {
             prepared[object] = (loss.version, operations)
             return false
         }
-        guard pg.submitSalvage(operations, of: object) else { return false }
+        guard resolver.submitSalvage(operations, of: object) else { return false }
         losses[object] = nil
-        givenUp.append(pg.lastUpdate)
+        givenUp.append(lastUpdate)
         return true
     }
 

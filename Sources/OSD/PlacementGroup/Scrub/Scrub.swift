@@ -4,7 +4,7 @@ import Wire
 
 /// The scrub of a PG, on its primary: when it runs, and which objects are being compared. Writes to these wait.
 ///
-/// Only this type changes this state. It has no side effects: the PG queries the members, and passes in their scrub
+/// Only this type changes this state. It has no side effects: `Scrubber` queries the members, and passes in their scrub
 /// maps.
 struct Scrub {
     /// A requested scrub that has not begun.

@@ -5,16 +5,8 @@ import Wire
 
 /// Reads this member's objects into scrub maps, and sends each map to the primary that asked for it. It reads a bounded
 /// amount in each turn of the event loop.
-final class ScrubMapReader<Host: PGHost> {
-    private let pg: PGServices<Host>
+final class ScrubMapReader<Host: PGHost>: PGComponent<Host>, UsesReader, UsesScrubber {
     private var scrubMaps = ScrubMapBuilder()
-
-    init(_ pg: PGServices<Host>) {
-        self.pg = pg
-    }
-
-    private var host: Host { pg.host }
-    private var store: StoreView<Host> { pg.store }
 
     /// Starts building a scrub map for the primary.
     func build(serial: UInt32, _ window: ScrubWindow, isDeep: Bool, for requester: OSDID) {
@@ -23,7 +15,7 @@ final class ScrubMapReader<Host: PGHost> {
         switch window {
         case .object(let object): if host.size(of: object) != nil { objects = [object] }
         case .range(let after, _):
-            objects = host.objects(in: pg.range, after: after, limit: ScrubLimits.entries)
+            objects = host.objects(in: range, after: after, limit: ScrubLimits.entries)
             if objects.count == ScrubLimits.entries { through = objects.last }
             objects.removeAll { !window.contains($0) }
             if let end = through, !window.contains(end) { through = nil }
@@ -35,7 +27,7 @@ final class ScrubMapReader<Host: PGHost> {
                 if objects.count < count { through = objects.last }
             }
         }
-        let number = pg.nextSerial()
+        let number = nextSerial()
         scrubMaps.begin(
             ScrubMapBuilder.ScrubMap(
                 to: requester, serial: serial, isDeep: isDeep, number: number, objects: objects, through: through))
@@ -48,17 +40,17 @@ final class ScrubMapReader<Host: PGHost> {
         while let step = scrubMaps.nextStep(of: number) {
             switch step {
             case .omap(let object, let after):
-                guard budget > 0 else { return host.requestScrubStep(for: pg.slot, isUrgent: true) }
+                guard budget > 0 else { return host.requestScrubStep(for: slot, isUrgent: true) }
                 let page = host.omap(of: object, after: after, prefix: .empty, limit: budget)
                 scrubMaps.add(page, to: number)
                 // A partial page is enough for this turn, even if it has few entries.
                 budget = page.isCut ? 0 : budget - page.entries.count
             case .data(let object, let offset) where offset < host.size(of: object) ?? 0:
                 scrubMaps.beginReading(for: number)
-                let read = pg.newRead(PendingRead(purpose: .scrub(number)))
-                return host.read(object, offset: offset, length: ScrubLimits.readSize, number: read, for: pg.slot)
+                let read = reader.registerRead(PendingRead(purpose: .scrub(number)))
+                return host.read(object, offset: offset, length: ScrubLimits.readSize, number: read, for: slot)
             case .data(let object, _):
-                pg.restoreSharing(of: object)
+                sharing.restore(of: object)
                 fallthrough
             case .attributes(let object):
                 scrubMaps.add(host.attributes(of: object), size: host.size(of: object) ?? 0, to: number)
@@ -78,11 +70,11 @@ final class ScrubMapReader<Host: PGHost> {
 
     private func sendScrubMap(_ number: UInt32) {
         guard let scrubMap = scrubMaps.finish(number) else { return }
-        if scrubMap.requester == pg.me {
-            pg.scrubber.receivedScrubMap(
-                serial: scrubMap.serial, scrubMap.entries, through: scrubMap.through, by: pg.me)
+        if scrubMap.requester == me {
+            scrubber.receivedScrubMap(
+                serial: scrubMap.serial, scrubMap.entries, through: scrubMap.through, by: me)
         } else {
-            pg.send(
+            send(
                 .scrub(.examined(serial: scrubMap.serial, scrubMap.entries, through: scrubMap.through)),
                 to: scrubMap.requester)
         }

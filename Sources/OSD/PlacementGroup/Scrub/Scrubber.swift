@@ -10,21 +10,21 @@ import Wire
 /// compared in the same way.
 ///
 /// The PG must hold back writes to an object while `isBeingCompared` is true. The scrubber changes no object itself: it
-/// asks the PG to replace bad copies. An object without a good copy stays listed.
-final class Scrubber<Host: PGHost> {
-    private let pg: PGServices<Host>
+/// asks `Recoverer` to replace bad copies. An object without a good copy stays listed.
+final class Scrubber<Host: PGHost>: PGComponent<Host>, UsesKeeper, UsesCounter, ReadsPeering, UsesScheduler,
+    UsesReplicator, ReadsRecovery, UsesRecoverer, UsesSalvager, UsesErasure
+{
     private var scrub = Scrub()
     private let maps: ScrubMapReader<Host>
     private(set) var damage: KnownDamage
+    /// The pauses between windows that have not ended.
+    private var pauses: Set<UInt32> = []
 
-    init(_ pg: PGServices<Host>) {
-        self.pg = pg
-        maps = ScrubMapReader(pg)
-        damage = KnownDamage(of: pg.id)
+    override init(_ context: PGContext<Host>) {
+        maps = ScrubMapReader(context)
+        damage = KnownDamage(of: context.id)
+        super.init(context)
     }
-
-    private var host: Host { pg.host }
-    private var store: StoreView<Host> { pg.store }
 
     // MARK: Queries
 
@@ -80,7 +80,7 @@ final class Scrubber<Host: PGHost> {
     }
 
     /// True while all members can be compared.
-    private var mayScrub: Bool { pg.phase == .active && !pg.isRecovering && pg.isPrimary }
+    private var mayScrub: Bool { phase == .active && !recovery.isWorking && isPrimary }
 
     /// Call this every second or so: begins a scrub that is due, or continues one that was interrupted.
     func tick() {
@@ -94,10 +94,10 @@ final class Scrubber<Host: PGHost> {
             scrub.resume()
         } else {
             guard let kind = scrub.ordered ?? dueScrub else { return }
-            scrub.begin(kind, at: pg.lastUpdate)
-            pg.erasure?.resetScrubProgress()
+            scrub.begin(kind, at: lastUpdate)
+            erasure?.resetScrubProgress()
         }
-        host.requestReservation(.scrubbing, for: pg.slot)
+        host.requestReservation(.scrubbing, for: slot)
     }
 
     /// A scheduled scrub pauses outside its hours and while its flag is set, and later continues where it was.
@@ -108,10 +108,10 @@ final class Scrubber<Host: PGHost> {
 
     /// The scrub that is due by the schedule. The interval depends on the PG's ID, so that not all PGs are due at once.
     private var dueScrub: Scrub.Kind? {
-        guard pg.isClean else { return nil }
+        guard recoverer.isClean else { return nil }
         let now = host.wallNanoseconds / 1_000_000_000
         if damage.record.last.seconds == 0 {
-            pg.commit(Transaction([damage.beginSchedule(at: now)]))
+            keeper.commit(Transaction([damage.beginSchedule(at: now)]))
             sendDamageToMembers()
             return nil
         }
@@ -127,7 +127,7 @@ final class Scrubber<Host: PGHost> {
 
     /// A value in 0...1023, derived from the PG's ID.
     private var spread: UInt32 {
-        let name = Bytes.encoding(capacity: 16) { pg.id.encode(into: &$0) }
+        let name = Bytes.encoding(capacity: 16) { id.encode(into: &$0) }
         return Checksum.crc32c(name) >> 22
     }
 
@@ -137,32 +137,33 @@ final class Scrubber<Host: PGHost> {
     func scrubReservationGranted(_ kind: ReservationKind) {
         if kind == .scrubbing {
             guard mayScrub, scrub.stage == .waitingHere else {
-                return host.releaseReservation(.scrubbing, for: pg.slot)
+                return host.releaseReservation(.scrubbing, for: slot)
             }
             reserveNextMember(after: nil)
-        } else if case .replica = pg.phase, let primary = pg.primary {
-            pg.send(.scrub(.reserved), to: primary)
+        } else if case .replica = phase, let primary {
+            send(.scrub(.reserved), to: primary)
         } else {
-            host.releaseReservation(.beingScrubbed, for: pg.slot)
+            host.releaseReservation(.beingScrubbed, for: slot)
         }
     }
 
     private func reserveNextMember(after last: OSDID?) {
-        guard let next = pg.others.sorted().first(where: { osd in last.map { osd > $0 } ?? true }) else {
+        guard let next = others.sorted().first(where: { osd in last.map { osd > $0 } ?? true }) else {
             scrub.pause()
-            return host.requestScrubStep(for: pg.slot, isUrgent: true)
+            return host.requestScrubStep(for: slot, isUrgent: true)
         }
         scrub.awaitReservation(next)
-        pg.send(.scrub(.reserve), to: next)
+        send(.scrub(.reserve), to: next)
     }
 
     /// Ends all comparisons, because the interval ends.
     func cancel() {
         if scrub.stage != .idle, scrub.pass != nil { host.occurred(.scrubPreempted) }
-        scrub.endInterval(isPrimary: pg.isPrimary)
+        scrub.endInterval(isPrimary: isPrimary)
         maps.cancel()
-        host.releaseReservation(.scrubbing, for: pg.slot)
-        host.releaseReservation(.beingScrubbed, for: pg.slot)
+        pauses.removeAll()
+        host.releaseReservation(.scrubbing, for: slot)
+        host.releaseReservation(.beingScrubbed, for: slot)
     }
 
     /// Pauses the scrub, because recovery takes precedence. Writes that waited for the scrub continue.
@@ -178,47 +179,50 @@ final class Scrubber<Host: PGHost> {
     /// the last window. Otherwise PGs with few windows would hardly pause.
     private func pauseBetweenWindows(took: UInt64) {
         scrub.pause()
-        let number = pg.nextSerial()
-        if host.pause(number, after: .scrub, for: pg.slot, took: took) {
-            pg.resumeScrub(afterPause: number)
+        let number = nextSerial()
+        if host.pause(number, after: .scrub, for: slot, took: took) {
+            pauses.insert(number)
         } else {
-            host.requestScrubStep(for: pg.slot, isUrgent: true)
+            host.requestScrubStep(for: slot, isUrgent: true)
         }
     }
 
+    /// False if the pause is not the scrub's.
+    func endPause(_ number: UInt32) -> Bool { pauses.remove(number) != nil }
+
     private func releaseReservations() {
         scrub.endReservations()
-        host.releaseReservation(.scrubbing, for: pg.slot)
-        for osd in pg.others { pg.send(.scrub(.release), to: osd) }
+        host.releaseReservation(.scrubbing, for: slot)
+        for osd in others { send(.scrub(.release), to: osd) }
     }
 
     // MARK: Messages
 
     func received(_ message: ScrubMessage, from osd: OSDID) {
-        if osd == pg.primary, case .examine(let serial, .object(let object), true) = message, pg.phase == .stray {
+        if osd == primary, case .examine(let serial, .object(let object), true) = message, phase == .stray {
             // A stray may have the only good copy.
             return maps.build(serial: serial, .object(object), isDeep: true, for: osd)
         }
-        if osd == pg.primary, case .readBlocks(let read) = message { return pg.salvager.readBlocks(read, for: osd) }
-        if osd == pg.primary, case .replica = pg.phase {
+        if osd == primary, case .readBlocks(let read) = message { return salvager.readBlocks(read, for: osd) }
+        if osd == primary, case .replica = phase {
             switch message {
-            case .reserve: host.requestReservation(.beingScrubbed, for: pg.slot)
-            case .release: host.releaseReservation(.beingScrubbed, for: pg.slot)
+            case .reserve: host.requestReservation(.beingScrubbed, for: slot)
+            case .release: host.releaseReservation(.beingScrubbed, for: slot)
             case .examine(let serial, let window, let isDeep):
-                guard pg.phase == .replica(activated: true) else { return }
+                guard phase == .replica(activated: true) else { return }
                 maps.build(serial: serial, window, isDeep: isDeep, for: osd)
-            case .spoiled(let missingItem): pg.markCorrupt(missingItem)
+            case .spoiled(let missingItem): keeper.markCorrupt(missingItem)
             case .state(let record, let inconsistent): handleScrubRecord(record, inconsistent, from: osd)
             case .reserved, .examined, .readBlocks, .blocks: break
             }
-        } else if pg.isPrimary {
+        } else if isPrimary {
             switch message {
             case .reserved: if scrub.stage == .reserving(osd) { reserveNextMember(after: osd) }
             case .examined(let serial, let entries, let through):
                 receivedScrubMap(serial: serial, entries, through: through, by: osd)
             case .state(let record, let inconsistent):
-                if pg.others.contains(osd) { handleScrubRecord(record, inconsistent, from: osd) }
-            case .blocks(let serial, let data): pg.salvager.blocksRead(serial: serial, data, by: osd)
+                if others.contains(osd) { handleScrubRecord(record, inconsistent, from: osd) }
+            case .blocks(let serial, let data): salvager.blocksRead(serial: serial, data, by: osd)
             case .reserve, .release, .examine, .spoiled, .readBlocks: break
             }
         }
@@ -227,14 +231,14 @@ final class Scrubber<Host: PGHost> {
     /// The session to a member was reset: resends the outstanding messages.
     func resendScrubMessages(to osd: OSDID) {
         switch scrub.stage {
-        case .idle, .waitingHere: pg.send(.scrub(.release), to: osd)
-        case .reserving(osd): pg.send(.scrub(.reserve), to: osd)
+        case .idle, .waitingHere: send(.scrub(.release), to: osd)
+        case .reserving(osd): send(.scrub(.reserve), to: osd)
         case .reserving, .pausing, .comparing: break
         }
         for comparison in [scrub.window].compactMap({ $0 })
             + scrub.readErrorChecks.values.sorted(by: { $0.serial < $1.serial })
         where comparison.awaiting.contains(osd) {
-            pg.send(.scrub(.examine(serial: comparison.serial, comparison.window, isDeep: comparison.isDeep)), to: osd)
+            send(.scrub(.examine(serial: comparison.serial, comparison.window, isDeep: comparison.isDeep)), to: osd)
         }
     }
 
@@ -248,9 +252,9 @@ final class Scrubber<Host: PGHost> {
 
     private func startNextWindow() {
         guard mayScrub, let run = scrub.pass, mayContinue(run) else { return releaseReservations() }
-        guard pg.erasure?.scanShardsIfNeeded(for: run) ?? true else { return }
+        guard erasure?.scanShardsIfNeeded(for: run) ?? true else { return }
         let limit = host.tuning.scrubObjects
-        var objects = host.objects(in: pg.range, after: run.cursor, limit: limit)
+        var objects = host.objects(in: range, after: run.cursor, limit: limit)
         var isLast = objects.count < limit
         if run.kind.isDeep {
             let count = objects.count
@@ -259,27 +263,37 @@ final class Scrubber<Host: PGHost> {
         }
         let window = ScrubWindow.range(after: run.cursor, through: isLast ? nil : objects.last?.last)
         scrub.openWindow(
-            window, isDeep: run.kind.isDeep, version: pg.newestWrite(to: window), now: host.nowMilliseconds)
+            window, isDeep: run.kind.isDeep, version: replicator.newestWrite(to: window), now: host.nowMilliseconds)
         beginComparisons()
     }
 
     /// Begins the comparisons whose writes are on every member.
     func beginComparisons() {
-        let begun = scrub.beginComparisons(committed: pg.leastCommitted).map {
-            ($0, Set(pg.comparedOSDs(of: $0.window)))
+        let begun = scrub.beginComparisons(committed: replicator.leastCommitted).map {
+            ($0, Set(comparedOSDs(of: $0.window)))
         }
         for (one, osds) in begun { scrub.awaitScrubMaps(to: one, from: osds) }
         for (one, osds) in begun {
-            for osd in osds.sorted() where osd != pg.me {
-                pg.send(.scrub(.examine(serial: one.serial, one.window, isDeep: one.isDeep)), to: osd)
+            for osd in osds.sorted() where osd != me {
+                send(.scrub(.examine(serial: one.serial, one.window, isDeep: one.isDeep)), to: osd)
             }
-            if osds.contains(pg.me) { maps.build(serial: one.serial, one.window, isDeep: one.isDeep, for: pg.me) }
+            if osds.contains(me) { maps.build(serial: one.serial, one.window, isDeep: one.isDeep, for: me) }
         }
+    }
+
+    /// The OSDs whose copies of a window are compared.
+    func comparedOSDs(of window: ScrubWindow) -> [OSDID] {
+        guard case .object(let object) = window else { return members.map(\.osd) }
+        let having = members.filter { $0.osd == me ? missing[object] == nil : $0.hasCurrentVersion(object) }
+        let strays = peering.infos.filter { osd, info in
+            !members.contains(osd) && host.isUp(osd) && !info.isEmpty && info.lastBackfill.covers(object)
+        }
+        return having.map(\.osd) + strays.keys
     }
 
     /// Handles a member's scrub map.
     func receivedScrubMap(serial: UInt32, _ entries: [ScrubEntry], through: ObjectID?, by osd: OSDID) {
-        let own = entries.filter { pg.range.contains($0.object) }
+        let own = entries.filter { range.contains($0.object) }
         switch scrub.addScrubMap(serial, own, through: through, from: osd) {
         case .window?: compareWindow()
         case .object(let object)?: finishReadErrorCheck(object)
@@ -290,7 +304,7 @@ final class Scrubber<Host: PGHost> {
     /// Compares the window, once all members have sent their scrub maps.
     private func compareWindow() {
         guard let comparison = scrub.window, case .range(let after, let end) = comparison.window else {
-            preconditionFailure("group \(pg.id): no window is compared: \(scrub.stage)")
+            preconditionFailure("group \(id): no window is compared: \(scrub.stage)")
         }
         // An object's absence from a reply is meaningful only within the range that all replies cover.
         let reached = [comparison.through, end].compactMap { $0 }.min()
@@ -326,16 +340,16 @@ final class Scrubber<Host: PGHost> {
     /// The damage in a window, as far as all members have reported it.
     private func findings(of comparison: Scrub.Comparison, in window: ScrubWindow) -> [InconsistentObject] {
         var expectations: [ObjectID: ScrubVerdict.Expectation] = [:]
-        for entry in pg.log.entries where entry.kind != .error && window.contains(entry.object) {
+        for entry in log.entries where entry.kind != .error && window.contains(entry.object) {
             expectations[entry.object] = entry.kind == .delete ? .absent : .version(entry.version)
         }
         var objects = Set(expectations.keys)
         for entries in comparison.entries.values { objects.formUnion(entries.keys) }
-        let osds = comparison.entries.keys.sorted { ($0 == pg.me ? 0 : 1, $0) < ($1 == pg.me ? 0 : 1, $1) }
+        let osds = comparison.entries.keys.sorted { ($0 == me ? 0 : 1, $0) < ($1 == me ? 0 : 1, $1) }
         return objects.filter { window.contains($0) }.sorted().compactMap { object in
             ScrubVerdict(
                 object: object, copies: osds.map { ($0, comparison.entries[$0]?[object]) },
-                expectation: expectations[object] ?? .unlogged(tail: pg.log.tail)
+                expectation: expectations[object] ?? .unlogged(tail: log.tail)
             ).finding
         }
     }
@@ -343,17 +357,17 @@ final class Scrubber<Host: PGHost> {
     /// Allows writes to the compared objects again, and resumes the waiting requests in order.
     private func unblockWrites(_ window: ScrubWindow) {
         scrub.unblockWritesIfIdle()
-        pg.wakeRequests(in: window)
+        scheduler.wakeRequests(in: window)
     }
 
     /// The whole PG is compared. Its reservations are released after the pause.
     private func finishScrub(_ run: Scrub.Pass) {
         let stamp = ScrubRecord.Stamp(version: run.version, seconds: host.wallNanoseconds / 1_000_000_000)
         scrub.finish()
-        pg.erasure?.resetScrubProgress()
-        pg.startCountingObjects()
-        let step = damage.recordScrub(stamp, isDeep: run.kind.isDeep, unlisted: run.unlisted, in: pg.interval)
-        pg.commit(Transaction([step]))
+        erasure?.resetScrubProgress()
+        counter.startCountingObjects()
+        let step = damage.recordScrub(stamp, isDeep: run.kind.isDeep, unlisted: run.unlisted, in: interval)
+        keeper.commit(Transaction([step]))
         sendDamageToMembers()
         host.occurred(damage.objects.isEmpty ? .scrubbedClean : .scrubFoundDamage)
         if run.kind == .repair {
@@ -362,7 +376,7 @@ final class Scrubber<Host: PGHost> {
             repairInconsistentObjects(comparedSince: run.version, where: \.isCertainDamage)
         }
         if run.kind == .repair || run.kind.isDeep && run.isScheduled && host.repairsAutomatically {
-            pg.salvager.searchListedCopies()
+            salvager.searchListedCopies()
         }
     }
 
@@ -377,37 +391,37 @@ final class Scrubber<Host: PGHost> {
     /// end of a scrub.
     func recordDamage(_ findings: [InconsistentObject], forget gone: [ObjectID]) {
         guard !findings.isEmpty || !gone.isEmpty else { return }
-        pg.commit(Transaction(damage.updateFindings(findings, forget: gone)))
+        keeper.commit(Transaction(damage.updateFindings(findings, forget: gone)))
     }
 
     /// A damaged copy that has left the PG needs no repair. But its damage may have been copied to a new member, so
     /// this requests a deep scrub.
     private func recheckDamageOfFormerMembers() {
-        guard !damage.objects.isEmpty, pg.isClean else { return }
+        guard !damage.objects.isEmpty, recoverer.isClean else { return }
         let bad = damage.objects.values.lazy.flatMap(\.shards).filter { !$0.errors.isEmpty }.map(\.osd)
-        if bad.contains(where: { !pg.acting.contains($0) && !pg.shardHolders.contains($0) }) {
-            scrub.requestDeepScrubOnce(in: pg.interval)
+        if bad.contains(where: { !acting.contains($0) && !shardHolders.contains($0) }) {
+            scrub.requestDeepScrubOnce(in: interval)
         }
     }
 
     /// Sends the scrub record and the inconsistent objects to the members.
     func sendDamageToMembers() {
-        for osd in pg.others { sendDamage(to: osd) }
+        for osd in others { sendDamage(to: osd) }
     }
 
     private func sendDamage(to osd: OSDID) {
         // Reads and merges can list more objects than a message holds.
         let listed = damage.objects.values.sorted { $0.object < $1.object }.prefix(ScrubLimits.inconsistent)
-        pg.send(.scrub(.state(damage.record, Array(listed))), to: osd)
+        send(.scrub(.state(damage.record, Array(listed))), to: osd)
     }
 
     /// Handles another member's scrub record, which may be newer or older than this member's.
     private func handleScrubRecord(_ record: ScrubRecord, _ inconsistent: [InconsistentObject], from osd: OSDID) {
         if record.serial < damage.record.serial { return sendDamage(to: osd) }
-        guard record.serial > damage.record.serial, inconsistent.allSatisfy({ pg.range.contains($0.object) }) else {
+        guard record.serial > damage.record.serial, inconsistent.allSatisfy({ range.contains($0.object) }) else {
             return
         }
-        pg.commit(Transaction(damage.replaceRecord(record, inconsistent)))
+        keeper.commit(Transaction(damage.replaceRecord(record, inconsistent)))
     }
 
     // MARK: Repair
@@ -416,13 +430,13 @@ final class Scrubber<Host: PGHost> {
     /// it cannot tell what was written to an object since the comparison. Then the object is compared again.
     private func repairInconsistentObjects(comparedSince begin: Version, where isChosen: (InconsistentObject) -> Bool) {
         for finding in damage.objects.values.sorted(by: { $0.object < $1.object }) where isChosen(finding) {
-            if pg.log.tail <= begin {
+            if log.tail <= begin {
                 repair(finding, afterDeepScrub: true)
             } else {
                 repeatReadErrorCheck(finding.object)
             }
         }
-        pg.continueRecovery()
+        recoverer.continueRecovery()
     }
 
     /// Replaces bad copies with the good one, or removes them. Anything written since the finding is also in the good
@@ -432,20 +446,20 @@ final class Scrubber<Host: PGHost> {
         let bad = finding.shards.filter { !$0.errors.isEmpty }.map(\.osd)
         if finding.isUnexpected {
             // An object with this name has been created since.
-            if let newest = pg.log.entries.last(where: { $0.object == object && $0.kind != .error }),
+            if let newest = log.entries.last(where: { $0.object == object && $0.kind != .error }),
                 newest.kind != .delete
             {
                 return
             }
-            return pg.replaceCopies(bad, of: object, need: .zero, bad: [], afterDeepScrub: afterDeepScrub)
+            return recoverer.replaceCopies(bad, of: object, need: .zero, bad: [], afterDeepScrub: afterDeepScrub)
         }
         var need = finding.version ?? .zero
-        if let newest = pg.log.entries.last(where: { $0.object == object && $0.kind != .error }) {
+        if let newest = log.entries.last(where: { $0.object == object && $0.kind != .error }) {
             guard newest.kind != .delete else { return }
             need = newest.version
         }
         guard finding.good != nil, need != .zero else { return }
-        pg.replaceCopies(bad, of: object, need: need, bad: Set(bad), afterDeepScrub: afterDeepScrub)
+        recoverer.replaceCopies(bad, of: object, need: need, bad: Set(bad), afterDeepScrub: afterDeepScrub)
     }
 
     /// Clears a member's errors for an object, once it has a copy that was verified at its source.
@@ -462,9 +476,10 @@ final class Scrubber<Host: PGHost> {
     /// A read of a copy failed, so the members' copies are compared. The read is repeated when this copy is good, or
     /// known to be beyond repair. False when the copies have already been compared.
     func beginReadErrorCheck(_ object: ObjectID) -> Bool {
-        guard pg.isActivated, !scrub.isUnreadable(object) else { return false }
+        guard isActivated, !scrub.isUnreadable(object) else { return false }
         guard scrub.readErrorChecks[object] == nil else { return true }
-        scrub.beginReadErrorCheck(object, version: pg.newestWrite(to: .object(object)), now: host.nowMilliseconds)
+        scrub.beginReadErrorCheck(
+            object, version: replicator.newestWrite(to: .object(object)), now: host.nowMilliseconds)
         beginComparisons()
         return true
     }
@@ -482,7 +497,7 @@ final class Scrubber<Host: PGHost> {
                 scrub.setOverdue(object)
                 continue
             }
-            let left = comparison.awaiting.filter { osd in pg.members.contains(osd) }
+            let left = comparison.awaiting.filter { osd in members.contains(osd) }
             scrub.awaitOnly(left, for: object)
             if left.isEmpty { finishReadErrorCheck(object) }
         }
@@ -492,7 +507,7 @@ final class Scrubber<Host: PGHost> {
     private func withoutBadStrays(_ finding: InconsistentObject?) -> InconsistentObject? {
         guard var finding else { return nil }
         finding.shards.removeAll { shard in
-            shard.osd != finding.good && !pg.members.contains(shard.osd)
+            shard.osd != finding.good && !members.contains(shard.osd)
         }
         return finding.hasErrors ? finding : nil
     }
@@ -500,10 +515,10 @@ final class Scrubber<Host: PGHost> {
     /// True when all members that were asked report that there is no such object, and nothing suggests that there
     /// should be one. A stray's copy may be from before the object was removed.
     private func isGone(_ object: ObjectID, _ comparison: Scrub.Comparison) -> Bool {
-        let replies = pg.members.compactMap { comparison.entries[$0.osd] }
+        let replies = members.compactMap { comparison.entries[$0.osd] }
         // An object that members lack is not gone: a stray may have the only copy.
-        return !replies.isEmpty && replies.allSatisfy(\.isEmpty) && !pg.isMissingOnAnyMember(object)
-            && !pg.log.entries.contains { $0.object == object && $0.kind != .error }
+        return !replies.isEmpty && replies.allSatisfy(\.isEmpty) && !recoverer.isMissingOnAnyMember(object)
+            && !log.entries.contains { $0.object == object && $0.kind != .error }
     }
 
     private func finding(of object: ObjectID, in comparison: Scrub.Comparison) -> InconsistentObject? {
@@ -512,8 +527,8 @@ final class Scrubber<Host: PGHost> {
 
     /// Compares the copies of an object whose read failed, once all members have reported them.
     private func finishReadErrorCheck(_ object: ObjectID) {
-        guard let comparison = scrub.readErrorChecks[object], !pg.salvager.isSearchingCopies(of: object) else { return }
-        if !pg.salvager.beginCopySearch(for: finding(of: object, in: comparison), of: object) {
+        guard let comparison = scrub.readErrorChecks[object], !salvager.isSearchingCopies(of: object) else { return }
+        if !salvager.beginCopySearch(for: finding(of: object, in: comparison), of: object) {
             concludeReadErrorCheck(object)
         }
     }
@@ -536,11 +551,11 @@ final class Scrubber<Host: PGHost> {
             scrub.clearUnreadable(of: object)
             repair(finding, afterDeepScrub: wasListed)
         } else {
-            pg.retryPush(of: object, isReadable: finding == nil)
+            recoverer.retryPush(of: object, isReadable: finding == nil)
         }
         unblockWrites(comparison.window)
         beginComparisons()
-        pg.continueRecovery()
+        recoverer.continueRecovery()
     }
 
     /// Removes objects that were given up from the list of inconsistent objects.
@@ -584,6 +599,6 @@ final class Scrubber<Host: PGHost> {
 
     /// Continues a scrub that waited for the shards to be scanned.
     func shardScanEnded() {
-        if scrub.stage == .pausing { host.requestScrubStep(for: pg.slot, isUrgent: true) }
+        if scrub.stage == .pausing { host.requestScrubStep(for: slot, isUrgent: true) }
     }
 }

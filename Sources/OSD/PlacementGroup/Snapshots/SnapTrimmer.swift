@@ -6,27 +6,21 @@ import Wire
 /// Removes the clones of deleted snapshots one by one, using the snapshot index. So the cost depends on what was
 /// changed while the snapshot existed. Each trim is an ordinary write, and takes a recovery slot until all members have
 /// committed it.
-final class SnapTrimmer<Host: PGHost> {
-    private let pg: PGServices<Host>
+final class SnapTrimmer<Host: PGHost>: PGComponent<Host>, UsesKeeper, UsesScheduler, UsesReplicator, ReadsRecovery,
+    UsesRecoverer, ReadsBackfills, UsesScrubber
+{
     /// Deleted snapshots that this copy, as primary, has finished trimming. Losing part of this set is harmless: the
     /// snapshots are checked again, and nothing is found.
     private(set) var trimmed = SnapIntervals()
     /// Trims in progress, by their versions, and the clones that they change.
     private var inProgress: [Version: ObjectID] = [:]
 
-    init(_ pg: PGServices<Host>) {
-        self.pg = pg
-    }
-
-    private var host: Host { pg.host }
-    private var store: StoreView<Host> { pg.store }
-
     /// Sets the trimmed snapshots when the PG is loaded, split or merged.
     func reset(to trimmed: SnapIntervals) { self.trimmed = trimmed }
 
     /// Deleted snapshots that may still have clones here.
     var snapsToTrim: SnapIntervals {
-        guard pg.isPrimary, let wanted = pg.snapshots?.trimming, !wanted.isEmpty else { return SnapIntervals() }
+        guard isPrimary, let wanted = snapshots?.trimming, !wanted.isEmpty else { return SnapIntervals() }
         return wanted.subtracting(trimmed)
     }
 
@@ -34,7 +28,7 @@ final class SnapTrimmer<Host: PGHost> {
     /// PG trims the oldest snapshots first, so eventually all PGs report the same list. Once the map records these
     /// snapshots, the next are reported.
     var snapsTrimmed: SnapIntervals {
-        guard pg.isPrimary, let wanted = pg.snapshots?.trimming, !wanted.isEmpty else { return SnapIntervals() }
+        guard isPrimary, let wanted = snapshots?.trimming, !wanted.isEmpty else { return SnapIntervals() }
         return wanted.intersection(trimmed).prefix(MonitorLimits.trimmedRanges)
     }
 
@@ -45,25 +39,51 @@ final class SnapTrimmer<Host: PGHost> {
 
     /// Trims a few more clones, with ordinary writes.
     func continueTrimming() {
-        guard let wanted = pg.snapshots?.trimming, !wanted.isEmpty, pg.mayTrimSnapshots, !pg.isPausedForMerge,
-            !pg.hasEarlyRequests,
-            let snap = nextToTrim()
+        guard let wanted = snapshots?.trimming, !wanted.isEmpty, mayTrimSnapshots, !isPausedForMerge,
+            scheduler.requests.early.isEmpty, let snap = nextToTrim()
         else { return }
-        while inProgress.count < SnapLimits.trimsInFlight, pg.writesInFlight < PGLimits.writesInFlight {
+        while inProgress.count < SnapLimits.trimsInFlight, replicator.writes.count < PGLimits.writesInFlight {
             // Read more entries than are trimmed at once, so that a clone that is being read does not delay the others.
             let entries = host.pgKeys(
-                pg.id, from: PGKeys.snapIndexKey(snap.rawValue), to: PGKeys.snapIndexKey(snap.rawValue + 1),
+                id, from: PGKeys.snapIndexKey(snap.rawValue), to: PGKeys.snapIndexKey(snap.rawValue + 1),
                 limit: SnapLimits.trimsInFlight * 8)
-            guard
-                let clone = entries.lazy.map({ self.pg.decodeIndexKey(by: $0.key).clone }).first(where: { mayBegin($0) }
-                ),
-                host.beginRecovery(for: pg.slot)
+            guard let clone = entries.lazy.map({ self.snapIndex.decode($0.key).clone }).first(where: mayBegin),
+                host.beginRecovery(for: slot)
             else { return }
             trimClone(clone, snap)
         }
     }
 
-    private func mayBegin(_ clone: ObjectID) -> Bool { !inProgress.values.contains(clone) && pg.mayTrim(clone) }
+    /// Trimming waits for recovery, but not for OSDs that are down: they may stay away for days. If space is short, it
+    /// waits only until this copy has all objects.
+    var mayTrimSnapshots: Bool {
+        guard phase == .active else { return false }
+        return !recovery.isWorking
+            || missing.isEmpty && (!replicator.hasSpace || recovery.lacksSpace || !backfills.full.isEmpty)
+    }
+
+    /// True if no request, scrub or recovery stands in the way of trimming the clone.
+    private func mayTrim(_ clone: ObjectID) -> Bool {
+        guard !scrubber.isBeingCompared(clone.head) else { return false }
+        guard !scheduler.requests.isInUse(clone.head), !scheduler.requests.hasWaitingRequests(clone.head) else {
+            return false
+        }
+        return !recovery.isWorking || mayTrimDuringRecovery(clone.head)
+    }
+
+    /// True if enough members have all versions that the trim changes. The other members get only the log entries.
+    private func mayTrimDuringRecovery(_ head: ObjectID) -> Bool {
+        guard recovery.busyVersions(of: head).isEmpty, backfills.current?.isEnding != true,
+            members.allSatisfy(\.mayMissAnotherWrite)
+        else { return false }
+        let versions = store.listedVersions(of: head)
+        let whole = members.count { member in
+            member.isComplete && acting.contains(member.osd) && !versions.contains(where: member.isMissing)
+        }
+        return whole >= recoverer.copiesNeeded
+    }
+
+    private func mayBegin(_ clone: ObjectID) -> Bool { !inProgress.values.contains(clone) && mayTrim(clone) }
 
     /// The oldest deleted snapshot that may still have clones. Older ones are recorded as trimmed, a few per tick:
     /// there may be many after a long recovery, and the OSD answers no requests during this work.
@@ -75,8 +95,8 @@ final class SnapTrimmer<Host: PGHost> {
         var next: SnapID?
         for run in left.runs.prefix(SnapLimits.rangesPerCheck) {
             let rest = host.pgKeys(
-                pg.id, from: PGKeys.snapIndexKey(run.lowerBound), to: PGKeys.snapIndexKey(run.upperBound + 1), limit: 1)
-            next = rest.first.map { pg.decodeIndexKey(by: $0.key).snap }
+                id, from: PGKeys.snapIndexKey(run.lowerBound), to: PGKeys.snapIndexKey(run.upperBound + 1), limit: 1)
+            next = rest.first.map { snapIndex.decode($0.key).snap }
             let end = next?.rawValue ?? run.upperBound + 1
             if end > run.lowerBound { emptied.append(run.lowerBound...end - 1) }
             if next != nil { break }
@@ -89,10 +109,10 @@ final class SnapTrimmer<Host: PGHost> {
     private func markTrimmed(_ emptied: [ClosedRange<UInt64>]) {
         for run in emptied { trimmed.insert(run) }
         // Each range is merged with its neighbours, so a range that followed it loses its own key.
-        var steps = emptied.map { PGKeys.removal(of: PGKeys.trimmed($0.upperBound + 1), in: pg.id) }
+        var steps = emptied.map { PGKeys.removal(of: PGKeys.trimmed($0.upperBound + 1), in: id) }
         let runs = emptied.compactMap { trimmed.run(of: SnapID($0.lowerBound)) }
-        steps.append(.setPGKeys(pg.id, entries: runs.map { PGKeys.trimmed($0) }))
-        pg.commit(Transaction(steps))
+        steps.append(.setPGKeys(id, entries: runs.map { PGKeys.trimmed($0) }))
+        keeper.commit(Transaction(steps))
     }
 
     /// Handles a trim that all members have committed.
@@ -106,16 +126,16 @@ final class SnapTrimmer<Host: PGHost> {
     private func trimClone(_ clone: ObjectID, _ snap: SnapID) {
         let head = clone.head
         func order(_ changes: VersionChanges, _ kind: LogEntry.Kind, _ object: ObjectID, prior: Version) {
-            inProgress[pg.nextVersion(after: changes.entries.count)] = clone
-            pg.submitInternalWrite(changes, kind, of: object, prior: prior)
+            inProgress[nextVersion(after: changes.entries.count)] = clone
+            replicator.submitInternalWrite(changes, kind, of: object, prior: prior)
         }
         var changes = VersionChanges()
         guard let record = store.cloneRecord(of: clone) else {
-            changes.operations = [pg.removalFromIndex(of: clone, snap)]
+            changes.operations = [snapIndex.removal(of: clone, snap)]
             return order(changes, .error, head, prior: store.version(of: head))
         }
-        let gone = Set(record.snaps.filter(pg.isRemoved)).union([snap])
-        changes.operations = gone.sorted().map { pg.removalFromIndex(of: clone, $0) }
+        let gone = Set(record.snaps.filter(isRemoved)).union([snap])
+        changes.operations = gone.sorted().map { snapIndex.removal(of: clone, $0) }
         let headInfo = store.objectInfo(of: head)
         let (headVersion, flags) = (headInfo.version, headInfo.flags)
         var set = flags.contains(.hasSnapshots) ? store.snapSet(of: head) : SnapSet()
@@ -133,7 +153,7 @@ final class SnapTrimmer<Host: PGHost> {
             // If the head does not know the clone, nothing else has to change.
             guard set != before else { return order(changes, .delete, clone, prior: prior) }
             changes.entries.append(
-                LogEntry(kind: .delete, object: clone, version: pg.nextVersion(), prior: prior, request: .none))
+                LogEntry(kind: .delete, object: clone, version: nextVersion(), prior: prior, request: .none))
             if let newer, let next { updateCloneRecord(head.at(newer), next, &changes) }
         }
         if set.clones.isEmpty, flags.contains(.isWhiteout) {
@@ -141,7 +161,7 @@ final class SnapTrimmer<Host: PGHost> {
             return order(changes, .delete, head, prior: headVersion)
         }
         changes.operations.append(.setAttribute(head, name: Name.snapshotsAttribute, value: set.encoded))
-        pg.setInfo(of: head, flags, &changes, modified: headInfo.modified)
+        replicator.setInfo(of: head, flags, &changes, modified: headInfo.modified)
         order(changes, .modify, head, prior: headVersion)
     }
 
@@ -150,7 +170,7 @@ final class SnapTrimmer<Host: PGHost> {
         changes.operations.append(.setAttribute(clone, name: Name.snapshotsAttribute, value: record.encoded))
         let before = store.objectInfo(of: clone)
         let info = ObjectInfo(
-            version: pg.nextVersion(after: changes.entries.count),
+            version: nextVersion(after: changes.entries.count),
             dataVersion: host.flags.level.supports(.deltaTransfers) ? before.dataVersion : nil,
             modified: before.modified, digests: store.digests(of: clone, before: before, after: changes.operations),
             flags: [.hasSnapshots])
@@ -162,7 +182,7 @@ final class SnapTrimmer<Host: PGHost> {
         setRecord(record, of: clone, &changes)
         changes.entries.append(
             LogEntry(
-                kind: .modify, object: clone, version: pg.nextVersion(after: changes.entries.count),
+                kind: .modify, object: clone, version: nextVersion(after: changes.entries.count),
                 prior: store.version(of: clone), request: .none))
     }
 }

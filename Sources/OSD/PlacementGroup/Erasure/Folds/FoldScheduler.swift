@@ -10,19 +10,9 @@ import Wire
 /// 1. Read the overlay under the object lock. From then on, record the blocks that clients change.
 /// 2. Read the rest of the stripes from the shard holders, encode them, and store the new base.
 /// 3. Submit a write that switches to the new base and frees the overlay slots. Changed blocks keep their slots.
-final class FoldScheduler<Host: PGHost> {
-    private let pg: PGServices<Host>
-    private unowned(unsafe) let parts: ErasureParts<Host>
+final class FoldScheduler<Host: PGHost>: ErasurePart<Host>, UsesScheduler, UsesReader, UsesReplicator {
     private var folds = Folds()
     private var spaceWait = SpaceWait()
-
-    init(_ pg: PGServices<Host>, parts: ErasureParts<Host>) {
-        self.pg = pg
-        self.parts = parts
-    }
-
-    private var host: Host { pg.host }
-    private var store: StoreView<Host> { pg.store }
 
     var count: Int { folds.count }
 
@@ -46,7 +36,7 @@ final class FoldScheduler<Host: PGHost> {
 
     /// Retries the writes that wait for folds to free space.
     func retryDelayedWrites() {
-        for object in spaceWait.tick(isFull: pg.isFull) { pg.wake(object) }
+        for object in spaceWait.tick(isFull: replicator.isFull) { scheduler.resumeWaitingRequests(object) }
     }
 
     func recordWrite(to head: ObjectID, from old: ObjectLayout.Summary?, to new: ObjectLayout.Summary) {
@@ -63,7 +53,7 @@ final class FoldScheduler<Host: PGHost> {
     /// True if a write must wait for the fold of its object, or for space that folds may free.
     func mustWaitForFolds(_ request: OperationRequest) -> Bool {
         guard request.isWrite else { return false }
-        return folds.blocksWrites(to: request.object) || spaceWait.isDelaying(request.object, isFull: pg.isFull)
+        return folds.blocksWrites(to: request.object) || spaceWait.isDelaying(request.object, isFull: replicator.isFull)
     }
 
     /// True if a write that has found no space waits instead of failing.
@@ -73,19 +63,19 @@ final class FoldScheduler<Host: PGHost> {
         else {
             return false
         }
-        return spaceWait.delayIfNeeded(request.object, isFull: pg.isFull, now: host.nowMilliseconds)
+        return spaceWait.delayIfNeeded(request.object, isFull: replicator.isFull, now: host.nowMilliseconds)
     }
 
     func tick() {
-        guard pg.phase == .active, parts.client.hasEnoughShardHolders else { return }
+        guard phase == .active, parts.client.hasEnoughShardHolders else { return }
         for head in folds.overflowing.sorted() { startFoldIfWorthwhile(head, on: .overflow) }
         foldIdleObjects()
     }
 
     private func foldIdleObjects() {
-        let isSpaceShort = !host.acceptsBackfill || pg.hasFullMember
+        let isSpaceShort = !host.acceptsBackfill || replicator.hasFullMember
         // Avoid folds while a shard holder is down, because it would have to rebuild each new base later.
-        guard !pg.shardHolders.contains(.none) || isSpaceShort else { return }
+        guard !shardHolders.contains(.none) || isSpaceShort else { return }
         let due = folds.dueCandidates(now: host.nowMilliseconds, host.tuning.erasure, isSpaceShort: isSpaceShort)
         for (version, trigger) in due.prefix(Int(PGLimits.scan)) { startFoldIfWorthwhile(version, on: trigger) }
     }
@@ -116,7 +106,8 @@ final class FoldScheduler<Host: PGHost> {
             }
             return
         }
-        guard parts.client.hasEnoughShardHolders, pg.mayChange(version), !pg.isHeld(head),
+        guard parts.client.hasEnoughShardHolders, replicator.canWriteInternally(version),
+            !scheduler.requests.isHeld(head),
             !parts.baseSalvager.hasBadBase(version)
         else {
             return completion?(false) ?? ()
@@ -124,7 +115,7 @@ final class FoldScheduler<Host: PGHost> {
         let resume = PendingRead.Purpose.resume { [unowned self] in
             startFoldIfWorthwhile(version, on: trigger, then: completion)
         }
-        guard pg.load(.record(version), for: resume) else { return }
+        guard reader.ensureLoaded(.record(version), for: resume) else { return }
         let overlay = (store.layoutSummary(of: version)?.overlayBlocks ?? 0) * ObjectLayout.blockSize
         let limit = host.tuning.erasure.overlaySize
         guard host.beginFold(isUrgent: completion != nil || overlay >= 2 * limit) else { return }
@@ -139,8 +130,10 @@ final class FoldScheduler<Host: PGHost> {
             ObjectLayout.blocks)
         folds.begin(Folds.Fold(of: version, plan, encoded: encoded))
         if let completion { folds.addCompletion(of: head, completion) }
-        pg.hold(head)
-        parts.reader.read(plan.ranges, of: version, layout, overlayRead: { [unowned self] in pg.unhold(head) }) {
+        scheduler.hold(head)
+        parts.reader.read(
+            plan.ranges, of: version, layout, overlayRead: { [unowned self] in scheduler.releaseHold(head) }
+        ) {
             [unowned self] result in
             guard case .success(let pieces) = result, folds[head]?.isCancelled == false else {
                 return endFold(of: head)
@@ -184,22 +177,24 @@ final class FoldScheduler<Host: PGHost> {
     }
 
     private func commitFold(of head: ObjectID) {
-        guard let fold = folds[head], let base = fold.base, !fold.isLoading, !pg.isHeld(head) else { return }
+        guard let fold = folds[head], let base = fold.base, !fold.isLoading, !scheduler.requests.isHeld(head) else {
+            return
+        }
         let version = fold.version
-        guard !fold.isCancelled, pg.mayChange(version) else { return endFold(of: head) }
+        guard !fold.isCancelled, replicator.canWriteInternally(version) else { return endFold(of: head) }
         guard loadIfNeeded(.record(version), forFoldOf: head) else { return }
         guard let layout = store.layout(of: version) else { return endFold(of: head) }
         var edit = LayoutEdit(layout, of: version, isStored: true)
         edit.adopt(base, fold.plan, encoded: fold.encoded, rewritten: fold.rewritten)
-        edit.recordFoldVersion(pg.nextVersion(), behind: store.clientVersion(of: version))
+        edit.recordFoldVersion(nextVersion(), behind: store.clientVersion(of: version))
         var changes = VersionChanges(operations: edit.finish())
         let before = store.objectInfo(of: version)
-        pg.setInfo(of: version, before.flags, &changes, modified: before.modified)
+        replicator.setInfo(of: version, before.flags, &changes, modified: before.modified)
         guard loadIfNeeded(.operations(changes.operations), forFoldOf: head) else { return }
         host.occurred(fold.rewritten.isEmpty ? .folded : .foldedPastWrite)
         // Reads in progress may use the slots that become free.
-        pg.invalidateReads(of: head)
-        pg.submitInternalWrite(changes, .modify, of: version, prior: before.version)
+        reader.invalidateReads(of: head)
+        replicator.submitInternalWrite(changes, .modify, of: version, prior: before.version)
         endFold(of: head, isDone: true)
     }
 
@@ -208,7 +203,7 @@ final class FoldScheduler<Host: PGHost> {
             folds.setLoading(false, for: head)
             commitFold(of: head)
         }
-        let isLoaded = pg.load(need, for: resume)
+        let isLoaded = reader.ensureLoaded(need, for: resume)
         folds.setLoading(!isLoaded, for: head)
         return isLoaded
     }
@@ -221,7 +216,7 @@ final class FoldScheduler<Host: PGHost> {
             folds.dismissCandidate(fold.version, on: .idle)
         }
         if let base = fold.base { parts.bases.releaseIfUnreferenced(base, by: head) }
-        pg.wake(head)
+        scheduler.resumeWaitingRequests(head)
         for completion in fold.completions { completion(isDone) }
     }
 }

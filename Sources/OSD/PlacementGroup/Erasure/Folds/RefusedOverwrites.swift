@@ -3,8 +3,10 @@ import Storage
 /// The objects whose new stripes a shard holder has refused. Their writes try again every second, because the holder
 /// may free space by compressing and by dropping old bases.
 struct RefusedOverwrites {
-    /// Writes fail after this many refusals in a row. A refusal is forgotten after as many seconds.
-    private static let limit = 10
+    /// Writes fail after this many refusals in a row.
+    private static let maxRefusals = 10
+    /// A refusal is forgotten after this time.
+    private static let expirySeconds = 10
 
     private var objects: [ObjectID: (refusals: Int, seconds: Int)] = [:]
 
@@ -14,14 +16,16 @@ struct RefusedOverwrites {
 
     func mustWait(_ object: ObjectID) -> Bool { wasJustRefused(object) && !mustFail(object) }
 
-    func mustFail(_ object: ObjectID) -> Bool { wasJustRefused(object) && objects[object]?.refusals ?? 0 >= Self.limit }
+    func mustFail(_ object: ObjectID) -> Bool {
+        wasJustRefused(object) && objects[object]?.refusals ?? 0 >= Self.maxRefusals
+    }
 
     private func wasJustRefused(_ object: ObjectID) -> Bool { !objects.isEmpty && objects[object]?.seconds == 0 }
 
     /// Call this every second. Returns the objects whose writes try again.
     mutating func tick() -> [ObjectID] {
         let waiting = objects.keys.filter(mustWait).sorted()
-        objects = objects.compactMapValues { $0.seconds < Self.limit ? ($0.refusals, $0.seconds + 1) : nil }
+        objects = objects.compactMapValues { $0.seconds < Self.expirySeconds ? ($0.refusals, $0.seconds + 1) : nil }
         return waiting
     }
 }

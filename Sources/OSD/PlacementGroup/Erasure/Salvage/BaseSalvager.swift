@@ -9,9 +9,7 @@ import Wire
 /// First, a search finds the unreadable blocks of an object version. This needs no disk space. Then the readable blocks
 /// are moved into the overlay and folded into a new base. Only then does the next version begin. Identical chunks of
 /// the new shards are deduplicated. So the extra space is one overlay, however many snapshots there are.
-final class BaseSalvager<Host: PGHost> {
-    private let pg: PGServices<Host>
-    private unowned(unsafe) let parts: ErasureParts<Host>
+final class BaseSalvager<Host: PGHost>: ErasurePart<Host>, UsesReplicator, UsesResolver, UsesSalvager {
     /// Versions whose bases are to be searched, one at a time.
     private var queue: Deque<ObjectID> = []
     private var queued: Set<ObjectID> = []
@@ -20,29 +18,21 @@ final class BaseSalvager<Host: PGHost> {
     private var isBaseSearchCertain = true
     private var replacements = BaseReplacements()
 
-    init(_ pg: PGServices<Host>, parts: ErasureParts<Host>) {
-        self.pg = pg
-        self.parts = parts
-    }
-
-    private var host: Host { pg.host }
-    private var store: StoreView<Host> { pg.store }
-
     // MARK: The queue
 
     /// True if the version's base cannot be the source of a fold.
     func hasBadBase(_ version: ObjectID) -> Bool {
-        queued.contains(version) || pg.salvager.loss(of: version)?.base != nil || replacements.base(of: version) != nil
+        queued.contains(version) || salvager.loss(of: version)?.base != nil || replacements.base(of: version) != nil
     }
 
     /// True until the first search has found out which blocks of the version's base are readable.
     func isAwaitingBlockSearch(_ version: ObjectID) -> Bool {
-        queued.contains(version) && pg.salvager.loss(of: version) == nil
+        queued.contains(version) && salvager.loss(of: version) == nil
     }
 
     /// True if the version is queued for a new base, and all its blocks in `base` are readable.
     func isReadable(_ version: ObjectID, in base: BaseID) -> Bool {
-        replacements.base(of: version) == base && pg.salvager.loss(of: version) == nil
+        replacements.base(of: version) == base && salvager.loss(of: version) == nil
     }
 
     func enqueue(_ version: ObjectID) {
@@ -59,7 +49,7 @@ final class BaseSalvager<Host: PGHost> {
     private func endBaseSearch(isFinished: Bool) {
         guard let version = baseSearch else { return }
         baseSearch = nil
-        pg.salvager.expireConfirmation(of: version)
+        salvager.expireConfirmation(of: version)
         if isFinished { queued.remove(version) } else { queue.append(version) }
     }
 
@@ -77,7 +67,7 @@ final class BaseSalvager<Host: PGHost> {
 
     /// Queues the versions for salvage, after a rebuild of their base has found too few readable shards.
     func salvageBase(_ base: BaseID, namedBy versions: [ObjectID]) {
-        for version in versions where pg.salvager.salvagesBlocks && pg.salvager.loss(of: version)?.base != base {
+        for version in versions where salvager.salvagesBlocks && salvager.loss(of: version)?.base != base {
             if !isReadable(version, in: base) { enqueue(version) }
         }
     }
@@ -98,16 +88,16 @@ final class BaseSalvager<Host: PGHost> {
             parts.folds.addCandidate(version, writtenAt: host.nowMilliseconds)
             return endBaseSearch()
         }
-        guard pg.mayChange(version) else { return endBaseSearch(isFinished: false) }
+        guard replicator.canWriteInternally(version) else { return endBaseSearch(isFinished: false) }
         if !parts.client.downShardHolders.isEmpty { isBaseSearchCertain = false }
         guard let range = ranges.next else {
             let unreadable = ranges.unreadable.intersection(layout.codedRanges)
-            pg.salvager.recordLoss(unreadable, of: version, in: base, isCertain: isBaseSearchCertain)
+            salvager.recordLoss(unreadable, of: version, in: base, isCertain: isBaseSearchCertain)
             // A version with unreadable blocks cannot be folded, so moved blocks would stay in its overlay. Accept that
             // cost only for a head with a few bad sectors.
             let isMinorLoss =
                 version.snap == .head && unreadable.ranges.reduce(0) { $0 + $1.count } <= layout.summary.chunkSize
-            if pg.salvager.giveUpConfirmedLoss(of: version) || unreadable.isEmpty || isMinorLoss {
+            if salvager.giveUpConfirmedLoss(of: version) || unreadable.isEmpty || isMinorLoss {
                 replacements.add(version, leaving: base)
             }
             return endBaseSearch()
@@ -137,7 +127,7 @@ final class BaseSalvager<Host: PGHost> {
             switch step {
             case .move(let base):
                 if let layout = store.layout(of: version), layout.summary.base == base {
-                    let readable = layout.codedRanges.subtracting(pg.salvager.loss(of: version)?.ranges ?? RangeSet())
+                    let readable = layout.codedRanges.subtracting(salvager.loss(of: version)?.ranges ?? RangeSet())
                     if let range = RangeSearch(of: readable.ranges).next {
                         return moveToOverlay(range, of: version, layout)
                     }
@@ -161,8 +151,8 @@ final class BaseSalvager<Host: PGHost> {
     /// Overlays take more space than shards, so no blocks are moved once the OSD is too full for backfill. Clones wait
     /// until they can be folded.
     private func mayMoveBlocks(of version: ObjectID) -> Bool {
-        !pg.isFull && host.acceptsBackfill && !host.flags.contains(.noRecover)
-            && (version.snap == .head || parts.client.hasEnoughShardHolders) && pg.mayChange(version)
+        !replicator.isFull && host.acceptsBackfill && !host.flags.contains(.noRecover)
+            && (version.snap == .head || parts.client.hasEnoughShardHolders) && replicator.canWriteInternally(version)
     }
 
     private func moveToOverlay(_ range: Range<UInt64>, of version: ObjectID, _ layout: ObjectLayout) {
@@ -196,8 +186,8 @@ final class BaseSalvager<Host: PGHost> {
             let start = Int(run.lowerBound - range.lowerBound)
             edit.writeWholeBlocks(data[start..<start + run.count], in: ObjectLayout.blocks(of: run))
         }
-        edit.recordFoldVersion(pg.nextVersion(), behind: store.clientVersion(of: version))
-        return mayMoveBlocks(of: version) && pg.submitSalvage(edit.finish(), of: version)
+        edit.recordFoldVersion(nextVersion(), behind: store.clientVersion(of: version))
+        return mayMoveBlocks(of: version) && resolver.submitSalvage(edit.finish(), of: version)
     }
 
     private func encode(_ version: ObjectID, inFolds count: Int) {

@@ -48,17 +48,7 @@ struct ShardRebuild {
 /// - The two chunks share disk space on another OSD.
 /// - The two bases share disk space for k other chunks of the stripe.
 /// - A comparison has shown that the bytes are equal.
-final class ShardRebuilder<Host: PGHost> {
-    private let pg: PGServices<Host>
-    private unowned(unsafe) let parts: ErasureParts<Host>
-
-    init(_ pg: PGServices<Host>, parts: ErasureParts<Host>) {
-        self.pg = pg
-        self.parts = parts
-    }
-
-    private var host: Host { pg.host }
-
+final class ShardRebuilder<Host: PGHost>: ErasurePart<Host> {
     func rebuildShard(_ rebuild: ShardRebuild, then completion: @escaping (ShardRebuild.Failure?) -> Void) {
         findSource(for: rebuild) { [unowned self] source in
             var rebuild = rebuild
@@ -79,7 +69,7 @@ final class ShardRebuilder<Host: PGHost> {
         let others = candidates.prefix(ShardLimits.sourceCandidates)
         // When replacing a bad shard, verify the candidates' data, because they may share its bad chunks.
         let checks = others.map {
-            (pg.shardHolders[shard.position], ShardRequest.check($0, readsData: rebuild.replacesBadShard))
+            (shardHolders[shard.position], ShardRequest.check($0, readsData: rebuild.replacesBadShard))
         }
         parts.client.send(checks) { [unowned self] replies in
             var best: (source: ShardRebuild.Source, similar: Int)?
@@ -123,7 +113,7 @@ final class ShardRebuilder<Host: PGHost> {
             source.equalStripes = Set(
                 rebuild.stripes(like: source.table).filter { stripe in
                     rebuild.hasSameOrigin(stripe, as: source) || isEqual(stripe, at: shard.position)
-                        || pg.shardHolders.indices.count { isEqual(stripe, at: $0) } >= parts.scheme.dataShards
+                        || shardHolders.indices.count { isEqual(stripe, at: $0) } >= parts.scheme.dataShards
                 })
             completion(source)
         }
@@ -155,7 +145,7 @@ final class ShardRebuilder<Host: PGHost> {
                     ShardPut.Chunk(stripe: $0, data: .empty)
                 }
             }
-            parts.client.send(pg.shardHolders[shard.position], .put(put)) { [unowned self] reply in
+            parts.client.send(shardHolders[shard.position], .put(put)) { [unowned self] reply in
                 switch reply {
                 case .done?:
                     parts.scanner.pause(after: .recovery, since: start) { [unowned self] in
@@ -195,7 +185,7 @@ final class ShardRebuilder<Host: PGHost> {
         }
         let bytes = rebuild.byteRange(of: run)
         parts.client.send(
-            pg.shardHolders[rebuild.shard.position], .get(source.shard, offset: bytes.lowerBound, length: bytes.count)
+            shardHolders[rebuild.shard.position], .get(source.shard, offset: bytes.lowerBound, length: bytes.count)
         ) {
             reply in
             guard case .data(let data)? = reply, data.count <= bytes.count else { return completion(nil) }
@@ -216,7 +206,7 @@ final class ShardRebuilder<Host: PGHost> {
             let data = try? result.get()
             if let data, table.matches(data, stripes: stripes, at: wanted) { return completion(data) }
             let next = position.map { $0 + 1 } ?? 0
-            guard next < pg.shardHolders.count, data != nil || position != nil else { return completion(nil) }
+            guard next < shardHolders.count, data != nil || position != nil else { return completion(nil) }
             readVerified(stripes, of: rebuild, excluding: next, then: completion)
         }
     }

@@ -9,18 +9,10 @@ import Wire
 /// objects at a time: it lists their shards on all possible holders, and queues a job for each base that needs work.
 /// Jobs are throttled like recovery, by the same slots, flags and pauses. A bad shard is reported as damage to each
 /// object version that refers to its base.
-final class ShardScanner<Host: PGHost> {
-    private let pg: PGServices<Host>
-    private unowned(unsafe) let parts: ErasureParts<Host>
+final class ShardScanner<Host: PGHost>: ErasurePart<Host>, UsesCounter, UsesPeerer, ReadsRecovery, UsesRecoverer,
+    UsesResolver, UsesScrubber, UsesSalvager
+{
     private var scan = ShardScan()
-
-    init(_ pg: PGServices<Host>, parts: ErasureParts<Host>) {
-        self.pg = pg
-        self.parts = parts
-    }
-
-    private var host: Host { pg.host }
-    private var store: StoreView<Host> { pg.store }
 
     /// True if every shard holder that is up is known to have all its shards.
     var isComplete: Bool { scan.isComplete }
@@ -64,7 +56,7 @@ final class ShardScanner<Host: PGHost> {
 
     func tick() {
         // Orphaned shards are normally dropped after recovery. If recovery is waiting for space, try to drop them now.
-        if scan.hasOrphans, pg.isRecoveryTooFull { scan.requestPassIfIdle() }
+        if scan.hasOrphans, recoverer.isTooFull { scan.requestPassIfIdle() }
         if scan.tick() { beginPass() }
         continueShardJobs()
     }
@@ -91,12 +83,12 @@ final class ShardScanner<Host: PGHost> {
                 guard case .listed(let shards, let hasMore)? = reply else { continue }
                 window.responders.insert(osd)
                 if hasMore { window.end(at: shards.last?.object) }
-                listed += shards.filter { pg.range.contains($0.object) }.map { (osd, $0) }
+                listed += shards.filter { range.contains($0.object) }.map { (osd, $0) }
             }
-            var versions = host.objects(in: pg.range, after: after?.last, limit: Int(limit))
+            var versions = host.objects(in: range, after: after?.last, limit: Int(limit))
             if versions.count == limit, let last = versions.last {
                 window.end(at: last)
-                versions = versions.filter { !$0.isSameObject(as: last) } + host.versions(of: last.head, in: pg.range)
+                versions = versions.filter { !$0.isSameObject(as: last) } + host.versions(of: last.head, in: range)
             }
             compareShardsWithLayouts(
                 versions.filter(window.contains), listed.filter { window.contains($0.shard.object) }, in: window,
@@ -108,10 +100,10 @@ final class ShardScanner<Host: PGHost> {
         _ versions: [ObjectID], _ listed: [(osd: OSDID, shard: ShardID)], in window: Window, isNew: (BaseID) -> Bool
     ) {
         // The local layouts of missing objects are out of date, so their shards need a later pass.
-        if pg.missing.keys.contains(where: window.contains) { scan.markIncomplete() }
+        if missing.keys.contains(where: window.contains) { scan.markIncomplete() }
         var named: Set<BaseKey> = []
         var foldable: [ObjectID] = []
-        for version in versions where pg.missing[version] == nil {
+        for version in versions where missing[version] == nil {
             guard let layout = try? ObjectLayout(attribute: { host.attribute($0, of: version) }) else { continue }
             if let base = layout.summary.base { named.insert(BaseKey(base, of: version)) }
             if layout.summary.overlayBlocks > 0 || !layout.staleChunks.isEmpty { foldable.append(version) }
@@ -141,12 +133,11 @@ final class ShardScanner<Host: PGHost> {
         -> ShardScan.Job?
     {
         var job = ShardScan.Job(head: base.head, base: base.number, isPartOfPass: true, responders: responders)
-        let found = found.filter { $0.shard.position < pg.shardHolders.count }
-        job.misplaced = found.filter { pg.shardHolders[$0.shard.position] != $0.osd }
-        let inPlace = Set(found.filter { pg.shardHolders[$0.shard.position] == $0.osd }.map(\.shard.position))
+        let found = found.filter { $0.shard.position < shardHolders.count }
+        job.misplaced = found.filter { shardHolders[$0.shard.position] != $0.osd }
+        let inPlace = Set(found.filter { shardHolders[$0.shard.position] == $0.osd }.map(\.shard.position))
         let available = Set(found.map(\.shard.position))
-        for position in pg.shardHolders.indices where pg.shardHolders[position] != .none && !inPlace.contains(position)
-        {
+        for position in shardHolders.indices where shardHolders[position] != .none && !inPlace.contains(position) {
             if available.contains(position) { job.backlog.misplaced += 1 } else { job.backlog.missing += 1 }
         }
         job.isUnavailable = available.count < parts.scheme.dataShards
@@ -191,13 +182,13 @@ final class ShardScanner<Host: PGHost> {
         host.reportSoon()
         if scan.isComplete {
             parts.client.clearAwaitingSpace()
-            if pg.acting != pg.up, !pg.isRecovering { pg.rechooseActingSet() }
-        } else if parts.client.isAwaitingSpace(pg.me) {
+            if acting != up, !recovery.isWorking { peerer.rechooseActingSet() }
+        } else if parts.client.isAwaitingSpace(me) {
             // This OSD has no space for its shards. As a replica it can refuse overlays, but as the primary it cannot.
-            pg.handOverPrimaryRole()
+            peerer.handOverPrimaryRole()
         }
-        if pg.isClean { pg.becomeClean() }
-        pg.scrubber.shardScanEnded()
+        if recoverer.isClean { peerer.becomeClean() }
+        scrubber.shardScanEnded()
     }
 
     // MARK: Jobs
@@ -214,17 +205,17 @@ final class ShardScanner<Host: PGHost> {
     /// The bases that the object's local head and clones refer to, oldest first. While the head is missing, its list of
     /// clones is outdated, so the store is scanned instead.
     func referencedBases(of head: ObjectID) -> [BaseID] {
-        let versions = pg.missing[head] == nil ? store.listedVersions(of: head) : host.versions(of: head, in: pg.range)
+        let versions = missing[head] == nil ? store.listedVersions(of: head) : host.versions(of: head, in: range)
         return Set(versions.compactMap { store.layoutSummary(of: $0)?.base }).sorted()
     }
 
     func continueShardJobs() {
-        guard pg.isActivated, scan.enterDispatchLoop() else { return }
-        if let scrub = scan.pass?.scrub, !pg.scrubber.mayContinue(scrub) { scan.detachFromScrub() }
+        guard isActivated, scan.enterDispatchLoop() else { return }
+        if let scrub = scan.pass?.scrub, !scrubber.mayContinue(scrub) { scan.detachFromScrub() }
         while let job = scan.next {
             if isBlockedByFlags(job) {
                 scan.skipNextJob()
-            } else if host.beginRecovery(for: pg.slot) {
+            } else if host.beginRecovery(for: slot) {
                 scan.beginNextJob()
                 checkShards(job)
             } else {
@@ -245,7 +236,7 @@ final class ShardScanner<Host: PGHost> {
     // MARK: One base
 
     private func checkShards(_ job: ShardScan.Job) {
-        let own = pg.shardHolders.enumerated().filter { $1 != .none }.map {
+        let own = shardHolders.enumerated().filter { $1 != .none }.map {
             (osd: $1, shard: ShardID(job.head, job.base, position: $0))
         }
         let (shards, start) = (own + job.misplaced, host.nowMilliseconds)
@@ -254,10 +245,10 @@ final class ShardScanner<Host: PGHost> {
             var job = job
             for (target, reply) in zip(shards, replies) where reply == nil { job.responders.remove(target.osd) }
             let table = Self.mostCommonChecksums(in: replies)
-            var locations = [OSDID](repeating: .none, count: pg.shardHolders.count)
+            var locations = [OSDID](repeating: .none, count: shardHolders.count)
             var (inPlace, bad, absent) = (Set<Int>(), [Int](), [Int]())
             for ((osd, shard), reply) in zip(shards, replies) {
-                let isShardHolder = pg.shardHolders[shard.position] == osd
+                let isShardHolder = shardHolders[shard.position] == osd
                 switch reply {
                 case .checksums(table)?:
                     if locations[shard.position] == .none || bad.contains(shard.position) {
@@ -279,7 +270,7 @@ final class ShardScanner<Host: PGHost> {
                 return end(job, failure: .tooFewShards)
             }
             let rebuilds = positions.map { position in
-                let shardHolder = pg.shardHolders[position]
+                let shardHolder = shardHolders[position]
                 let isMove =
                     absent.contains(position) && (locations[position] != .none || isNewShardHolder(at: position))
                 let shard = ShardID(job.head, job.base, position: position)
@@ -297,7 +288,7 @@ final class ShardScanner<Host: PGHost> {
 
     /// True if the position had another OSD, or none, when the PG was last clean.
     private func isNewShardHolder(at position: Int) -> Bool {
-        pg.shardHoldersWhenLastClean.map { $0.firstIndex(of: pg.shardHolders[position]) != position } ?? false
+        intervals.past.first.map { $0.shardHolders.firstIndex(of: shardHolders[position]) != position } ?? false
     }
 
     /// The checksum table that occurs most often in the replies; empty if no reply has a table.
@@ -323,10 +314,10 @@ final class ShardScanner<Host: PGHost> {
                 host.recovered(bytes: UInt64(next.table.stripeCount * next.table.chunkSize))
             } else {
                 if result == .noSpace, next.locations[position] == .none {
-                    parts.client.markAwaitingSpace(pg.shardHolders[position])
+                    parts.client.markAwaitingSpace(shardHolders[position])
                 }
                 parts.bases.dropPartial([
-                    (pg.shardHolders[position], ShardID(job.head, job.base, position: position, isPartial: true))
+                    (shardHolders[position], ShardID(job.head, job.base, position: position, isPartial: true))
                 ])
             }
             let inPlace = result == nil ? inPlace.union([position]) : inPlace
@@ -343,7 +334,7 @@ final class ShardScanner<Host: PGHost> {
         if job.isPartOfPass { scan.forgetUnfound(job.key) }
         if versions.isEmpty {
             // A write has released the base meanwhile, perhaps before the rebuilt shard arrived.
-            if pg.phase == .active {
+            if phase == .active {
                 parts.bases.releaseIfUnreferenced(job.base, by: job.head)
             } else {
                 scan.markIncomplete()
@@ -357,7 +348,7 @@ final class ShardScanner<Host: PGHost> {
             if failure == .tooFewShards, !job.isUnavailable || parts.client.downShardHolders.isEmpty {
                 parts.baseSalvager.salvageBase(job.base, namedBy: versions)
             }
-            for version in versions where job.isPartOfPass && failure == .tooFewShards && pg.missing[version] == nil {
+            for version in versions where job.isPartOfPass && failure == .tooFewShards && missing[version] == nil {
                 scan.markUnfound(version, by: job)
             }
         }
@@ -366,8 +357,8 @@ final class ShardScanner<Host: PGHost> {
 
     /// Calls `resume`, after a pause if clients are busy.
     func pause(after work: SharedWork, since start: UInt64, then resume: @escaping () -> Void) {
-        let number = pg.nextSerial()
-        guard host.pause(number, after: work, for: pg.slot, took: host.nowMilliseconds - start) else { return resume() }
+        let number = nextSerial()
+        guard host.pause(number, after: work, for: slot, took: host.nowMilliseconds - start) else { return resume() }
         scan.pauses[number] = resume
     }
 
@@ -382,30 +373,30 @@ final class ShardScanner<Host: PGHost> {
 
     /// Records the shards at these positions as bad. Replaces the earlier findings for the job's base.
     private func recordBadShards(at positions: [Int], of job: ShardScan.Job) {
-        guard !positions.isEmpty || !pg.scrubber.damage.objects.isEmpty else { return }
+        guard !positions.isEmpty || !scrubber.damage.objects.isEmpty else { return }
         let versions = store.listedVersions(of: job.head).filter { version in
             store.layoutSummary(of: version)?.base == job.base
-                && pg.scrubber.damage.objects[version]?.isOfShards != false
+                && scrubber.damage.objects[version]?.isOfShards != false
         }
         guard !positions.isEmpty else { return forgetShardDamage(where: versions.contains) }
-        let shards = positions.map { InconsistentObject.Shard(osd: pg.shardHolders[$0], errors: .badShard, entry: nil) }
+        let shards = positions.map { InconsistentObject.Shard(osd: shardHolders[$0], errors: .badShard, entry: nil) }
         let findings = versions.map {
             InconsistentObject(object: $0, version: store.version(of: $0), errors: [], shards: shards, good: nil)
         }
-        pg.scrubber.recordDamage(
+        scrubber.recordDamage(
             findings.filter {
-                pg.scrubber.damage.objects[$0.object] != nil
-                    || pg.scrubber.damage.objects.count < ScrubLimits.inconsistent
+                scrubber.damage.objects[$0.object] != nil
+                    || scrubber.damage.objects.count < ScrubLimits.inconsistent
             },
             forget: [])
-        pg.scrubber.sendDamageToMembers()
+        scrubber.sendDamageToMembers()
     }
 
     private func forgetShardDamage(where isResolved: (ObjectID) -> Bool) {
-        let gone = pg.scrubber.damage.objects.filter { $0.value.isOfShards && isResolved($0.key) }.keys.sorted()
+        let gone = scrubber.damage.objects.filter { $0.value.isOfShards && isResolved($0.key) }.keys.sorted()
         guard !gone.isEmpty else { return }
-        pg.scrubber.recordDamage([], forget: gone)
-        pg.scrubber.sendDamageToMembers()
+        scrubber.recordDamage([], forget: gone)
+        scrubber.sendDamageToMembers()
     }
 
     /// Checks the new base of a version that had bad shards, because it may have inherited the damaged chunks.
@@ -437,13 +428,13 @@ final class ShardScanner<Host: PGHost> {
     func giveUpVersionsWithoutBase(_ decision: UnfoundDecision, except salvaged: Set<ObjectID>) -> UnfoundCounts {
         var counts = UnfoundCounts()
         for version in versionsWithoutBase where !salvaged.contains(version) {
-            if decision == .revert || pg.salvager.salvagesBlocks && !pg.salvager.isWhollyLost(version) {
+            if decision == .revert || salvager.salvagesBlocks && !salvager.isWhollyLost(version) {
                 counts.kept += 1
                 continue
             }
             // An OSD that has returned since the shard scan may have the missing shards.
             let isCertain = scan.unfound[version]?.responders.isSuperset(of: parts.client.possibleHolders) == true
-            if isCertain, pg.removeUnfound(version) { counts.removed += 1 } else { counts.left += 1 }
+            if isCertain, resolver.removeUnfound(version) { counts.removed += 1 } else { counts.left += 1 }
         }
         scan.forgetUnfound { store.layoutSummary(of: $0)?.base != $1 }
         scan.retrySoon()
@@ -467,9 +458,9 @@ final class ShardScanner<Host: PGHost> {
     func convertToShardCounts(to counts: inout PGStatistics.Counts, bytes: VersionBytes) {
         let backlog = scan.backlog
         let isRebuilding = scan.pass != nil && backlog.missing + backlog.misplaced > 0
-        let ahead = isRebuilding ? pg.estimatedObjects(after: scan.pass?.cursor, of: counts.objects) : 0
-        counts.copies = counts.objects * UInt64(pg.shardHolders.count)
-        let absent = UInt64(pg.shardHolders.count - Set(pg.shardHolders).subtracting([.none]).count) * counts.objects
+        let ahead = isRebuilding ? counter.estimatedObjects(after: scan.pass?.cursor, of: counts.objects) : 0
+        counts.copies = counts.objects * UInt64(shardHolders.count)
+        let absent = UInt64(shardHolders.count - Set(shardHolders).subtracting([.none]).count) * counts.objects
         let missing = absent + max(UInt64(backlog.missing), backlog.missing > 0 ? ahead : 0)
         counts.degraded = min(counts.copies, max(counts.degraded, missing))
         counts.misplaced = max(counts.misplaced, UInt64(backlog.misplaced), backlog.missing > 0 ? 0 : ahead)

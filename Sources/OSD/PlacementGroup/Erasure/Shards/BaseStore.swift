@@ -12,18 +12,8 @@ import Wire
 /// - A shard is on the wrong OSD, and all shards of its base are in place on distinct OSDs.
 ///
 /// In the first two cases the object must be settled: see `PlacementGroup.isSettled`.
-final class BaseStore<Host: PGHost> {
-    private let pg: PGServices<Host>
-    private unowned(unsafe) let parts: ErasureParts<Host>
+final class BaseStore<Host: PGHost>: ErasurePart<Host>, UsesReader, UsesReplicator, ReadsRecovery, UsesRecoverer {
     private var bases = BaseLedger()
-
-    init(_ pg: PGServices<Host>, parts: ErasureParts<Host>) {
-        self.pg = pg
-        self.parts = parts
-    }
-
-    private var host: Host { pg.host }
-    private var store: StoreView<Host> { pg.store }
 
     // MARK: New bases
 
@@ -44,8 +34,8 @@ final class BaseStore<Host: PGHost> {
     ) -> BaseID? {
         // Skip members that have no space to recover the object. A base without a source would send them a whole shard,
         // and bypass the space limit of recovery.
-        let recipients = pg.shardHolders.filter {
-            $0 != .none && (plan.source != nil || !pg.lacksSpace(for: head, on: $0))
+        let recipients = shardHolders.filter {
+            $0 != .none && (plan.source != nil || !recovery.lacksSpace(for: head, on: $0))
         }
         let isPossible = recipients.count > parts.scheme.dataShards
         guard isPossible, let base = bases.allocateID(in: host.epoch) else {
@@ -56,10 +46,10 @@ final class BaseStore<Host: PGHost> {
         }
         // If this base is stored ahead, its source may have been refused or dropped. Do not try to repair that source.
         let source = isAhead ? nil : plan.source
-        let puts = zip(pg.shardHolders, encode(plan, data, as: base, of: head, for: purpose)).filter {
+        let puts = zip(shardHolders, encode(plan, data, as: base, of: head, for: purpose)).filter {
             recipients.contains($0.0)
         }
-        let spared = pg.shardHolders.count { $0 != .none } - puts.count
+        let spared = shardHolders.count { $0 != .none } - puts.count
         parts.client.send(puts.map { ($0, .put($1)) }) { [unowned self] replies in
             var (isStored, leftOut) = (true, 0)
             for ((osd, _), reply) in zip(puts, replies) {
@@ -92,7 +82,7 @@ final class BaseStore<Host: PGHost> {
     )
         -> [ShardPut]
     {
-        var puts = pg.shardHolders.indices.map { position in
+        var puts = shardHolders.indices.map { position in
             var put = ShardPut(
                 ShardID(head, base, position: position),
                 source: plan.source.map { ShardID(head, $0, position: position) },
@@ -135,7 +125,7 @@ final class BaseStore<Host: PGHost> {
     /// starts now may miss these bases.
     func newBaseFilter() -> (BaseID) -> Bool {
         let (pending, newest) = (
-            bases.pending, max(bases.last, BaseID(rawValue: UInt64(pg.interval.rawValue) << 32 - 1))
+            bases.pending, max(bases.last, BaseID(rawValue: UInt64(interval.rawValue) << 32 - 1))
         )
         return { $0 > newest || pending.contains($0) }
     }
@@ -146,7 +136,7 @@ final class BaseStore<Host: PGHost> {
     // MARK: Releases
 
     /// Makes the base a candidate for `dropReleasedBases`, once the writes so far are committed.
-    func markReleased(_ base: BaseID, of head: ObjectID) { bases.markReleased(base, of: head, at: pg.lastUpdate) }
+    func markReleased(_ base: BaseID, of head: ObjectID) { bases.markReleased(base, of: head, at: lastUpdate) }
 
     /// Drops the base after all writes so far are committed, unless a version of the object then refers to it.
     func releaseIfUnreferenced(_ base: BaseID, by head: ObjectID) {
@@ -156,7 +146,7 @@ final class BaseStore<Host: PGHost> {
 
     func dropReleasedBases() {
         guard !bases.released.isEmpty else { return }
-        for (base, release) in bases.committedReleases(committed: pg.leastCommitted) {
+        for (base, release) in bases.committedReleases(committed: replicator.leastCommitted) {
             dropIfUnreferenced(for: base, release, among: nil)
         }
     }
@@ -174,14 +164,14 @@ final class BaseStore<Host: PGHost> {
                 let isCurrent = bases.released[base]?.version == release.version
                 isCurrent ? dropIfUnreferenced(for: base, release, among: rest) : dropReleasedBases()
             }
-            guard pg.load(.record(version), for: resume) else { return bases.setLoading(true, for: base) }
+            guard reader.ensureLoaded(.record(version), for: resume) else { return bases.setLoading(true, for: base) }
             if store.layoutSummary(of: version)?.base == base.number { return bases.forget(base) }
             rest = (rest ?? store.listedVersions(of: base.head)[...]).dropFirst()
         }
         bases.forget(base)
-        guard pg.isSettled(base.head) else { return parts.scanner.recordOrphans() }
+        guard recoverer.isLayoutDurable(base.head) else { return parts.scanner.recordOrphans() }
         drop(
-            pg.shardHolders.enumerated().filter { $1 != .none }.map {
+            shardHolders.enumerated().filter { $1 != .none }.map {
                 ($1, ShardID(base.head, base.number, position: $0))
             })
     }
@@ -191,17 +181,19 @@ final class BaseStore<Host: PGHost> {
     /// Drops the shards of bases that the local copy does not refer to. All other complete copies must first confirm
     /// that they have no reference either.
     func dropOrphans(_ orphans: [(osd: OSDID, shard: ShardID)], then completion: @escaping () -> Void) {
-        func mayDrop(_ shard: ShardID) -> Bool { pg.isSettled(shard.object) && !bases.isInUse(BaseKey(of: shard)) }
+        func mayDrop(_ shard: ShardID) -> Bool {
+            recoverer.isLayoutDurable(shard.object) && !bases.isInUse(BaseKey(of: shard))
+        }
         let candidates = orphans.filter { mayDrop($0.shard) }
-        if orphans.contains(where: { !pg.isSettled($0.shard.object) }) { parts.scanner.recordOrphans() }
+        if orphans.contains(where: { !recoverer.isLayoutDurable($0.shard.object) }) { parts.scanner.recordOrphans() }
         // Releasing a base does not drop its misplaced shards, so they need another pass.
         let isLeftOver = orphans.contains { osd, shard in
-            bases.isInUse(BaseKey(of: shard)) && pg.shardHolders.firstIndex(of: osd) != shard.position
+            bases.isInUse(BaseKey(of: shard)) && shardHolders.firstIndex(of: osd) != shard.position
         }
         if isLeftOver { parts.scanner.requestPass() }
         guard !candidates.isEmpty else { return completion() }
         let request = ShardRequest.namedBases(Set(candidates.map(\.shard.object)).sorted())
-        parts.client.send(pg.members.filter(\.isComplete).map { ($0.osd, request) }) { [unowned self] replies in
+        parts.client.send(members.filter(\.isComplete).map { ($0.osd, request) }) { [unowned self] replies in
             defer { completion() }
             var named: Set<BaseID> = []
             for reply in replies {
@@ -210,7 +202,7 @@ final class BaseStore<Host: PGHost> {
             }
             let dropped = candidates.filter { !named.contains($0.shard.base) && mayDrop($0.shard) }
             // A member that has not recovered the object still refers to the old base. Try again after recovery.
-            if dropped.count < candidates.count, pg.isRecovering { parts.scanner.recordOrphans() }
+            if dropped.count < candidates.count, recovery.isWorking { parts.scanner.recordOrphans() }
             if !dropped.isEmpty { host.occurred(.orphanDropped) }
             drop(dropped)
         }
@@ -220,7 +212,7 @@ final class BaseStore<Host: PGHost> {
     ///
     /// - Parameter inPlace: the positions whose shard holders have a good shard on disk.
     func dropMisplaced(_ misplaced: [(osd: OSDID, shard: ShardID)], inPlace: Set<Int>) {
-        if inPlace.count == pg.shardHolders.count, parts.client.hasAllShardHolders { drop(misplaced) }
+        if inPlace.count == shardHolders.count, parts.client.hasAllShardHolders { drop(misplaced) }
     }
 
     /// Drops the partial shards of interrupted rebuilds.

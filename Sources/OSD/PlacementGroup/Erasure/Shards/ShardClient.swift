@@ -7,9 +7,7 @@ import Wire
 /// space.
 ///
 /// Each completion runs at most once, and never after `cancel`.
-final class ShardClient<Host: PGHost> {
-    private let pg: PGServices<Host>
-    private unowned(unsafe) let parts: ErasureParts<Host>
+final class ShardClient<Host: PGHost>: ErasurePart<Host> {
     private var shardCalls = ShardCalls()
     /// Shard holders that have reported that they are full.
     private var full: Set<OSDID> = []
@@ -19,29 +17,22 @@ final class ShardClient<Host: PGHost> {
     /// OSDs that have reported shards of the PG, although the map gives them none.
     private var strays: Set<OSDID> = []
 
-    init(_ pg: PGServices<Host>, parts: ErasureParts<Host>) {
-        self.pg = pg
-        self.parts = parts
-    }
-
-    private var host: Host { pg.host }
-
     /// True while a new base would survive the loss of one more shard holder.
-    var hasEnoughShardHolders: Bool { pg.shardHolders.count { $0 != .none } > parts.scheme.dataShards }
+    var hasEnoughShardHolders: Bool { shardHolders.count { $0 != .none } > parts.scheme.dataShards }
 
     /// True if each position has an OSD of its own. Some rules give one OSD two positions.
     var hasAllShardHolders: Bool {
-        !pg.shardHolders.contains(.none) && Set(pg.shardHolders).count == pg.shardHolders.count
+        !shardHolders.contains(.none) && Set(shardHolders).count == shardHolders.count
     }
 
     /// The shard holders, followed by the other OSDs that are up and may have shards.
     var possibleHolders: [OSDID] {
-        let others = strays.union(pg.formerShardHolders).union([pg.me]).subtracting(pg.shardHolders)
-        return pg.shardHolders.filter { $0 != .none } + others.filter(host.isUp).sorted()
+        let others = strays.union(intervals.formerShardHolders.keys).union([me]).subtracting(shardHolders)
+        return shardHolders.filter { $0 != .none } + others.filter(host.isUp).sorted()
     }
 
     /// OSDs that may have shards, and are down.
-    var downShardHolders: [OSDID] { pg.formerShardHolders.filter { !host.isUp($0) }.sorted() }
+    var downShardHolders: [OSDID] { intervals.formerShardHolders.keys.filter { !host.isUp($0) }.sorted() }
 
     // MARK: Requests
 
@@ -64,7 +55,7 @@ final class ShardClient<Host: PGHost> {
 
     private func transmit(_ call: ShardCalls.Call, number: UInt32) {
         host.send(
-            PGMessage(group: pg.id, interval: pg.interval, body: .shards(.request(number, call.request))), to: call.osd)
+            PGMessage(group: id, interval: interval, body: .shards(.request(number, call.request))), to: call.osd)
     }
 
     // MARK: Events
@@ -77,7 +68,7 @@ final class ShardClient<Host: PGHost> {
     func endUnansweredCalls() {
         let now = host.nowMilliseconds
         let unanswered = shardCalls.all { call in
-            !pg.shardHolders.contains(call.osd) && !pg.members.contains(call.osd)
+            !shardHolders.contains(call.osd) && !members.contains(call.osd)
                 && (!host.isUp(call.osd) || now - call.since >= ShardLimits.strayTimeout)
         }
         if !unanswered.isEmpty { parts.baseSalvager.markSearchUncertain() }
@@ -105,7 +96,7 @@ final class ShardClient<Host: PGHost> {
     func clearAwaitingSpace() { awaitingSpace = [] }
 
     func recordFullness(ofShardHolder osd: OSDID, isFull: Bool) {
-        guard osd != pg.me, pg.shardHolders.contains(osd) else { return }
+        guard osd != me, shardHolders.contains(osd) else { return }
         if isFull { full.insert(osd) } else { full.remove(osd) }
     }
 }

@@ -32,19 +32,9 @@ struct ShardRead {
 
 /// Reads objects from their overlays and shards. If a shard is absent or unreadable, the reader decodes its data from
 /// the other shards, and reports it to the scanner for repair. It changes nothing itself.
-final class ShardReader<Host: PGHost> {
-    private let pg: PGServices<Host>
-    private unowned(unsafe) let parts: ErasureParts<Host>
+final class ShardReader<Host: PGHost>: ErasurePart<Host>, UsesReader {
     /// Client reads that found too few shards. The next tick restarts them.
     private var stalledReads: [UInt32] = []
-
-    init(_ pg: PGServices<Host>, parts: ErasureParts<Host>) {
-        self.pg = pg
-        self.parts = parts
-    }
-
-    private var host: Host { pg.host }
-    private var store: StoreView<Host> { pg.store }
 
     typealias ReadCompletion = (Result<Bytes, ShardFailure>) -> Void
 
@@ -55,13 +45,13 @@ final class ShardReader<Host: PGHost> {
         let range = (offset..<offset + UInt64(length)).clamped(to: 0..<layout.summary.size)
         read([range], of: object, layout) { [unowned self] result in
             switch result {
-            case .success(let pieces): pg.readCompleted(number, pieces: pieces)
+            case .success(let pieces): reader.readCompleted(number, pieces: pieces)
             // A write to other blocks has replaced the base, which may be dropped already.
-            case .failure where store.layoutSummary(of: object)?.base != layout.summary.base: pg.restartRead(number)
+            case .failure where store.layoutSummary(of: object)?.base != layout.summary.base: reader.restartRead(number)
             case .failure(.unavailable):
                 stalledReads.append(number)
                 parts.scanner.requestPassIfIdle()
-            case .failure(.damaged): pg.readCompleted(number, .failed("\(object) cannot be read"))
+            case .failure(.damaged): reader.readCompleted(number, .failed("\(object) cannot be read"))
             }
         }
     }
@@ -69,7 +59,7 @@ final class ShardReader<Host: PGHost> {
     func restartStalledReads() {
         let stalled = stalledReads
         stalledReads.removeAll()
-        for number in stalled { pg.restartRead(number) }
+        for number in stalled { reader.restartRead(number) }
     }
 
     func cancel() { stalledReads = [] }
@@ -121,7 +111,7 @@ final class ShardReader<Host: PGHost> {
     /// Reads the range of a transfer. If that fails, retries without the gaps between its pieces, where the bad blocks
     /// may be.
     private func read(_ transfer: Transfer, from shard: ShardID, then completion: @escaping ReadCompletion) {
-        read(ShardRead(shard, transfer.range, locations: pg.shardHolders)) { [unowned self] result in
+        read(ShardRead(shard, transfer.range, locations: shardHolders)) { [unowned self] result in
             guard case .failure = result else { return completion(result) }
             let runs = RangeSet(transfer.pieces.map { $0.storedOffset..<$0.storedOffset + $0.length }).ranges
             guard runs.count > 1 else { return completion(result) }
@@ -135,7 +125,7 @@ final class ShardReader<Host: PGHost> {
         then completion: @escaping ReadCompletion
     ) {
         guard let run = runs.first else { return completion(.success(found)) }
-        read(ShardRead(shard, run, locations: pg.shardHolders)) { [unowned self] result in
+        read(ShardRead(shard, run, locations: shardHolders)) { [unowned self] result in
             guard case .success(let data) = result else { return completion(result) }
             let joined = Bytes(joining: [found.padded(to: run.lowerBound - start), data])
             read(runs.dropFirst(), from: shard, start: start, after: joined, then: completion)
@@ -148,7 +138,8 @@ final class ShardReader<Host: PGHost> {
                 if case .data(let data) = outcome { completion(.success(data)) } else { completion(.failure(.damaged)) }
             })
         host.read(
-            object, offset: UInt64(range.lowerBound), length: range.count, number: pg.newRead(pending), for: pg.slot)
+            object, offset: UInt64(range.lowerBound), length: range.count, number: reader.registerRead(pending),
+            for: slot)
     }
 
     /// Groups the pieces into reads. A shard read may span small gaps. An overlay read must not, because the slots in a
@@ -232,7 +223,7 @@ final class ShardReader<Host: PGHost> {
             for (source, reply) in zip(sources, replies) {
                 switch reply {
                 case .data(let data)? where data.count <= read.range.count:
-                    if source.osd != pg.shardHolders[source.position] { host.occurred(.readFromFormerShardHolder) }
+                    if source.osd != shardHolders[source.position] { host.occurred(.readFromFormerShardHolder) }
                     if source.position == read.shard.position {
                         return completion(.success(data.padded(to: read.range.count)))
                     }
@@ -243,7 +234,7 @@ final class ShardReader<Host: PGHost> {
                         parts.scanner.repairShards(of: read.shard.base, read.shard.object, readsData: true)
                     }
                 case .absent?
-                where read.repairsDamage && parts.scanner.isComplete && source.osd == pg.shardHolders[source.position]:
+                where read.repairsDamage && parts.scanner.isComplete && source.osd == shardHolders[source.position]:
                     parts.scanner.repairShards(of: read.shard.base, read.shard.object, readsData: false)
                 default: break
                 }
@@ -265,7 +256,7 @@ final class ShardReader<Host: PGHost> {
         let (range, size) = (read.range, ObjectLayout.blockSize)
         let middle = (range.lowerBound / size + (range.upperBound + size - 1) / size) / 2 * size
         guard read.hasDamage, middle > range.lowerBound else {
-            let isFinal = read.hasDamage && !pg.shardHolders.contains(.none) && parts.client.downShardHolders.isEmpty
+            let isFinal = read.hasDamage && !shardHolders.contains(.none) && parts.client.downShardHolders.isEmpty
             return completion(.failure(isFinal ? .damaged : .unavailable))
         }
         var (first, second) = (read, read)

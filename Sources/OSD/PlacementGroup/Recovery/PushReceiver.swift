@@ -2,10 +2,20 @@ import Protocol
 import Storage
 import Wire
 
-/// The receiving side of pushes and pulls between members.
-extension PlacementGroup {
-    /// The space that the rest of the objects being pushed to this copy may take.
-    public var arrivingBytes: Int { copy.arriving.values.reduce(0, +) }
+/// Stores the objects that other members push, and the progress of this copy's backfill.
+final class PushReceiver<Host: PGHost>: PGComponent<Host>, ChangesCopy, UsesKeeper, ReadsRecovery, UsesRecoverer,
+    UsesErasure
+{
+    /// True if this copy has refused a backfill in this interval, because its remaining space is reserved for clients.
+    private var wasRefused = false
+    /// True if this copy has had no space for an object of its backfill since it last refused a reservation.
+    private var hasRefusedObject = false
+
+    func cancel() {
+        (wasRefused, hasRefusedObject) = (false, false)
+        copy.endInterval()
+        host.releaseReservation(.beingBackfilled, for: slot)
+    }
 
     /// Stores a part of an object. The object counts as present only with the last part. Until then it has no version,
     /// and is recorded as missing with no version here.
@@ -27,21 +37,21 @@ extension PlacementGroup {
                 return refusePushBase(base, of: object, from: osd)
             }
             space = spaceNeeded(for: part)
-            guard !part.exists || mayUseSpace(space, for: part) else { return refuseForSpace(object, from: osd) }
+            guard !part.exists || mayUseSpace(space, for: part) else { return refusePush(object, from: osd) }
             steps = initialOperations(of: part)
         }
         if part.exists { steps += contentOperations(of: part, description: description) }
-        guard host.hasSpace(for: Transaction(steps)) else { return refuseForSpace(object, from: osd) }
+        guard host.hasSpace(for: Transaction(steps)) else { return refusePush(object, from: osd) }
         if let head = replacedHead(by: part) { steps += copy.discardOutdated(head) }
         guard !part.isLast else {
             steps += copy.clearMissing(object)
-            commit(Transaction(steps), .objectStored(object, part.version, interval: interval, from: osd))
+            keeper.commit(Transaction(steps), .objectStored(object, part.version, interval: interval, from: osd))
             if part.exists, object.snap != .head, !part.keepsData { sharing.restore(from: object, in: range) }
             return
         }
         if part.isFirst { steps += copy.beginIncomingPush(of: object, need: part.version, taking: space) }
         copy.continueIncomingPush(of: object, taking: part.pieces.reduce(0) { $0 + $1.written })
-        commit(Transaction(steps), .partStored(object, interval: interval, from: osd))
+        keeper.commit(Transaction(steps), .partStored(object, interval: interval, from: osd))
     }
 
     // MARK: Checks
@@ -108,14 +118,14 @@ extension PlacementGroup {
 
     private func refusePushBase(_ base: PushBase, of object: ObjectID, from osd: OSDID) {
         isPrimary
-            ? baseRefused(object.at(base.snap), for: object, by: me)
+            ? recoverer.baseRefused(object.at(base.snap), for: object, by: me)
             : send(.baseRefused(object, base: base.snap), to: osd)
     }
 
-    private func refuseForSpace(_ object: ObjectID, from osd: OSDID) {
+    private func refusePush(_ object: ObjectID, from osd: OSDID) {
         copy.abortIncomingPush(of: object)
-        if !info.lastBackfill.covers(object) { backfills.recordRefusedObject() }
-        isPrimary ? pullRefused(object) : send(.outOfSpace(object), to: osd)
+        if !info.lastBackfill.covers(object) { hasRefusedObject = true }
+        isPrimary ? recoverer.pullRefused(object) : send(.outOfSpace(object), to: osd)
     }
 
     // MARK: Operations
@@ -123,7 +133,7 @@ extension PlacementGroup {
     /// The operations that reset the local object to a clone of the base, or to holes.
     private func initialOperations(of part: ObjectPart) -> [Transaction.Operation] {
         let object = part.object
-        var steps = removalFromIndex(of: object)
+        var steps = snapIndex.removal(of: object)
         if let base = part.plan?.base.map({ object.at($0.snap) }) {
             if base != object { steps.append(.clone(base, to: object)) }
             steps += host.attributes(of: base).map { .removeAttribute(object, name: $0.name) } + [.clearOmap(object)]
@@ -133,7 +143,7 @@ extension PlacementGroup {
         if let head = replacedHead(by: part) { steps.append(.remove(head)) }
         // Set the size before writing data, so that the store does not allocate it as a small object.
         if part.exists { steps.append(.truncate(object, size: part.size)) }
-        return steps + additionToIndex(of: part)
+        return steps + snapIndex.addition(of: part)
     }
 
     private func contentOperations(of part: ObjectPart, description: Bytes) -> [Transaction.Operation] {
@@ -147,6 +157,41 @@ extension PlacementGroup {
         return steps + [
             .truncate(object, size: part.size), .setAttribute(object, name: ObjectInfo.attribute, value: description),
         ]
+    }
+
+    // MARK: Backfill
+
+    /// Whether this incomplete copy may accept backfill. Normally the remaining space is reserved for clients. But if
+    /// the PG has too few complete copies to serve, this copy accepts at the second request, because another member may
+    /// have had space.
+    private var mayBeBackfilled: Bool { host.acceptsBackfill || (!mayServe && wasRefused && !host.isFull) }
+
+    func reservationGranted() {
+        guard case .replica = phase, let primary else { return host.releaseReservation(.beingBackfilled, for: slot) }
+        // An object may not fit although backfill is allowed. The primary would send it again at once.
+        let canAccept = mayBeBackfilled && !hasRefusedObject
+        if !canAccept { (wasRefused, hasRefusedObject) = (true, false) }
+        send(.reserved(canAccept), to: primary)
+        if !canAccept { host.releaseReservation(.beingBackfilled, for: slot) }
+    }
+
+    /// Records that this copy is valid up to an object, except for the objects in `missingItems`.
+    func recordBackfillProgress(_ object: ObjectID, except missingItems: [MissingObject]) {
+        guard phase == .replica(activated: true), !info.isComplete, missingItems.allSatisfy(keeper.mayBeMissing) else {
+            return
+        }
+        guard !missingItems.isEmpty || !info.lastBackfill.covers(object) else { return }
+        let position = info.lastBackfill.covers(object) ? info.lastBackfill : .upTo(object)
+        keeper.commit(Transaction([copy.advanceBackfill(to: position, except: missingItems)]))
+    }
+
+    /// Marks this copy complete: it has every object except those in `missingItems`.
+    func completeBackfill(except missingItems: [MissingObject], primary: OSDID) {
+        guard phase == .replica(activated: true), missingItems.allSatisfy(keeper.mayBeMissing) else { return }
+        host.releaseReservation(.beingBackfilled, for: slot)
+        keeper.commit(
+            Transaction([copy.advanceBackfill(to: .complete, except: missingItems)]),
+            .backfillStored(interval: interval, primary: primary))
     }
 }
 

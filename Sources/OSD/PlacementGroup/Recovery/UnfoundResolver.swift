@@ -3,29 +3,17 @@ import Storage
 import Wire
 
 /// The state of a `mark_unfound_lost` command.
-struct UnfoundResolution {
+private struct UnfoundResolution {
     let decision: UnfoundDecision
     /// The request that gets the reply when the command is done.
     let request: RequestID
-    private(set) var client: SessionID
-    private(set) var counts = UnfoundCounts()
+    var client: SessionID
+    var counts = UnfoundCounts()
     /// Entries that some member has not committed yet.
-    private var ordered: Set<Version> = []
-    /// For revert entries, the object whose local copy takes the entry's version once it is committed.
-    private var pendingObjects: [Version: Restoration] = [:]
-
-    /// An object, and the changes that give up its unreadable blocks, if it is partly readable.
-    typealias Restoration = (object: ObjectID, salvage: [Transaction.Operation]?)
-
-    init(_ decision: UnfoundDecision, for request: RequestID, from client: SessionID) {
-        (self.decision, self.request, self.client) = (decision, request, client)
-    }
-
-    /// How many entries some member has not committed yet.
-    var inProgress: Int { ordered.count }
-
-    /// Records the new session of a resent request.
-    mutating func updateSession(on session: SessionID) { client = session }
+    var ordered: Set<Version> = []
+    /// The objects whose local copies take these entries' versions once they are committed. A partly readable object
+    /// comes with the changes that give up its other blocks.
+    var restorations: [Version: (object: ObjectID, salvage: [Transaction.Operation]?)] = [:]
 
     mutating func add(_ more: UnfoundCounts) {
         counts.removed += more.removed
@@ -33,17 +21,6 @@ struct UnfoundResolution {
         counts.kept += more.kept
         counts.left += more.left
     }
-
-    mutating func recordSubmitted(_ version: Version) { ordered.insert(version) }
-
-    /// Schedules the local object to be stamped with `version`, once every member has stored that version's log entry.
-    mutating func restoreObject(_ object: Restoration, at version: Version) { pendingObjects[version] = object }
-
-    /// Records that every member has stored the entry. False if it does not belong to this command.
-    mutating func recordCommitted(_ version: Version) -> Bool { ordered.remove(version) != nil }
-
-    /// Removes and returns the restoration that waits for this version, if any.
-    mutating func takeRestoration(at version: Version) -> Restoration? { pendingObjects.removeValue(forKey: version) }
 }
 
 /// Gives up unfound objects, which no reachable OSD has, at an administrator's command. They are removed, or reverted
@@ -53,7 +30,15 @@ struct UnfoundResolution {
 /// reverted, so a revert takes two steps. First, a log-only entry makes the object missing on every member, at a new
 /// version. When all have stored it, this copy's object becomes that version, and recovery sends it to the others.
 /// After a crash in between, the object is unfound as before, and this copy still has its old data.
-extension PlacementGroup {
+final class UnfoundResolver<Host: PGHost>: PGComponent<Host>, ChangesCopy, ChangesMembers, UsesKeeper, ReadsPeering,
+    UsesPeerer, UsesScheduler, UsesExecutor, UsesReader, UsesReplicator, UsesWatches, ReadsRecovery, UsesRecoverer,
+    ReadsBackfills, UsesBackfiller, UsesScrubber, UsesSalvager, UsesErasure
+{
+    /// The `mark_unfound_lost` command in progress. It waits for at least one write.
+    private var resolution: UnfoundResolution?
+
+    func cancel() { resolution = nil }
+
     // MARK: What is unfound
 
     /// Unfound objects after `after`, in storage order.
@@ -89,10 +74,8 @@ extension PlacementGroup {
         let (have, holder) =
             damaged.flatMap { missing[object] == nil ? nil : (need, $0.osd) } ?? newestAvailable(of: object)
         return UnfoundObject(
-            object: object, need: need, have: have, holder: holder, holders: absentHolders(since: need.epoch))
+            object: object, need: need, have: have, holder: holder, holders: peerer.absentHolders(since: need.epoch))
     }
-
-    func neededVersion(_ object: ObjectID) -> Version { missing[object]?.need ?? store.version(of: object) }
 
     /// The version of an unfound object in this copy: an older one, none, or the needed one if it cannot be read.
     private func localVersion(of object: ObjectID) -> Version {
@@ -120,50 +103,44 @@ extension PlacementGroup {
         return version != .zero && version != neededVersion(object)
     }
 
-    /// Unreachable OSDs that may have data written in `epoch` or later. OSDs with invalid copies are included, because
-    /// they are the last source for objects that no other OSD has.
-    func absentHolders(since epoch: Epoch) -> [OSDID] {
-        var holders = Set(peering.infos.filter { !$1.isEmpty && !peering.lostOSDs.contains($0) }.keys)
-        for (osd, last) in intervals.holders where last >= epoch { holders.insert(osd) }
-        return holders.filter { peering.infos[$0] == nil || !host.isUp($0) }.sorted()
-    }
-
     // MARK: Giving up
 
     /// Gives up as many unfound objects as fit into one step. The reply comes when every member has stored the result;
     /// in any other case, nothing is changed.
-    func giveUpUnfound(_ decision: UnfoundDecision, _ request: OperationRequest, _ client: SessionID) {
+    func giveUpUnfound(
+        _ decision: UnfoundDecision, _ request: OperationRequest, _ client: SessionID, statistics: () -> PGStatistics
+    ) {
         // The administrator's client repeats its request on its present session.
-        guard unfoundResolution?.request != request.id else {
-            unfoundResolution?.updateSession(on: client)
+        guard resolution?.request != request.id else {
+            resolution?.client = client
             return
         }
-        func tell(_ result: UnfoundReply) { self.sendUnfoundReply(result, request.id, client) }
+        func tell(_ result: UnfoundReply) { sendUnfoundReply(result, request.id, client) }
         guard phase == .active, !isPausedForMerge else {
-            let statistics = statistics
+            let statistics = statistics()
             return tell(.idle(statistics.state, waitingFor: statistics.waitingFor))
         }
         let lost = decision == .revert ? firstLostVersions(of: recovery.unfound.all) : [:]
         let oldest = recovery.unfound.all.lazy.map { (lost[$0] ?? self.neededVersion($0)).epoch }.min()
-        var absent = oldest.map { absentHolders(since: $0) } ?? []
+        var absent = oldest.map { peerer.absentHolders(since: $0) } ?? []
         if let erasure, erasure.hasUnfoundBases { absent += erasure.downShardHolders }
         let salvaged = salvager.salvageableVersions
         absent += salvaged.flatMap(salvager.absentHolders(ofBlocksOf:))
         guard absent.isEmpty else { return tell(.awaits(Set(absent).sorted())) }
-        guard unfoundResolution == nil, writes.count < PGLimits.writesInFlight / 2 else {
-            let underway = unfoundResolution?.inProgress ?? 0
+        guard resolution == nil, replicator.writes.count < PGLimits.writesInFlight / 2 else {
+            let underway = resolution?.ordered.count ?? 0
             return tell(.done(UnfoundCounts(left: UInt32(recovery.unfound.all.union(salvaged).count + underway))))
         }
-        unfoundResolution = UnfoundResolution(decision, for: request.id, from: client)
+        resolution = UnfoundResolution(decision: decision, request: request.id, client: client)
         let prepared = salvaged.filter { salvager.isPreparedForLoss($0) && !isInUse($0.head) }.sorted().prefix(
             UnfoundLimits.batchSize)
         prepared.forEach(markBlocksLost)
         let confirmed = salvager.confirmLosses(of: salvaged.subtracting(prepared))
-        unfoundResolution?.add(confirmed)
+        resolution?.add(confirmed)
         // A disk that failed to read an object a while ago may work again: an object is given up only if it was
         // searched for recently.
         let now = host.nowMilliseconds
-        recovery.searchForUnfound(notSince: now - min(now, PGLimits.maxSearchAge))
+        recoverer.searchForUnfound(notSince: now - min(now, PGLimits.maxSearchAge))
         // The outcome for a version depends on its neighbours, which must be present and not in use.
         let coming = Set(
             recovery.missing.union(backfills.current?.pending ?? []).filter { !recovery.unfound.isSearchExhausted($0) }
@@ -172,16 +149,16 @@ extension PlacementGroup {
         for (head, versions) in unfound.sorted(by: { $0.key < $1.key }) {
             let count = UInt32(versions.count)
             if coming.contains(head) || isInUse(head) {
-                unfoundResolution?.add(UnfoundCounts(left: count))
+                resolution?.add(UnfoundCounts(left: count))
             } else if decision == .revert, !versions.allSatisfy({ mayRevert($0, firstLost: lost[$0]) }) {
-                unfoundResolution?.add(UnfoundCounts(kept: count))
+                resolution?.add(UnfoundCounts(kept: count))
             } else {
                 markLost(versions.sorted(), of: head)
             }
         }
-        if let counts = erasure?.giveUpUnfound(decision, except: salvaged) { unfoundResolution?.add(counts) }
+        if let counts = erasure?.giveUpUnfound(decision, except: salvaged) { resolution?.add(counts) }
         endUnfoundResolution()
-        continueRecovery()
+        recoverer.continueRecovery()
     }
 
     private func sendUnfoundReply(_ result: UnfoundReply, _ request: RequestID, _ client: SessionID) {
@@ -228,13 +205,12 @@ extension PlacementGroup {
     }
 
     private func isInUse(_ head: ObjectID) -> Bool {
-        scrubber.isBeingCompared(head) || requests.isInUse(head)
+        scrubber.isBeingCompared(head) || scheduler.requests.isInUse(head)
     }
 
     /// The clones that this copy has of an object, oldest first.
     private func clones(of head: ObjectID) -> [SnapID] {
-        let index = host.pgKeys(id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd, limit: 1)
-        guard !index.isEmpty else { return [] }
+        guard !snapIndex.isEmpty else { return [] }
         return host.objects(in: range, after: head.at(.none), limit: SnapLimits.clones + 1).prefix {
             $0.isSameObject(as: head) && $0.snap != .head
         }.map(\.snap)
@@ -242,10 +218,10 @@ extension PlacementGroup {
 
     /// Gives up lost versions of one object, clones first.
     private func markLost(_ lost: [ObjectID], of head: ObjectID) {
-        guard let before = unfoundResolution?.counts, let decision = unfoundResolution?.decision else { return }
+        guard let before = resolution?.counts, let decision = resolution?.decision else { return }
         let versions = lost.prefix(UnfoundLimits.batchSize - Int(before.removed + before.reverted))
         var counts = UnfoundCounts(left: UInt32(lost.count - versions.count))
-        defer { unfoundResolution?.add(counts) }
+        defer { resolution?.add(counts) }
         guard !versions.isEmpty else { return }
         scrubber.forgetFindings(of: versions)
         for object in versions { markMissingOnFailedSources(object) }
@@ -283,7 +259,7 @@ extension PlacementGroup {
         scrubber.forgetFindings(of: [object])
         markMissingOnFailedSources(object)
         beginRestoration(object, applying: salvager.takePreparedLoss(of: object))
-        unfoundResolution?.add(UnfoundCounts(reverted: 1))
+        resolution?.add(UnfoundCounts(reverted: 1))
     }
 
     /// Marks the object missing on members that could not send it. So none of them applies the following entries to the
@@ -293,10 +269,10 @@ extension PlacementGroup {
             let osd = members[index].osd
             if members[index].position.covers(object) {
                 let missingItem = MissingObject(object: object, need: neededVersion(object), have: .zero)
-                members[index].markMissing(missingItem)
+                roster[index].markMissing(missingItem)
                 send(.scrub(.spoiled(missingItem)), to: osd)
             } else {
-                backfills.markMissing(object, on: osd)
+                _ = backfiller.markMissing(object, on: osd)
             }
         }
     }
@@ -305,70 +281,84 @@ extension PlacementGroup {
 
     /// Submits an internal write, which no client asked for, and returns its version.
     @discardableResult
-    func submitInternalWrite(
-        _ kind: LogEntry.Kind, _ object: ObjectID, _ operations: [Transaction.Operation] = []
-    ) -> Version {
+    private func submitEntry(_ kind: LogEntry.Kind, _ object: ObjectID, _ steps: [Transaction.Operation] = [])
+        -> Version
+    {
         let version = nextVersion()
-        unfoundResolution?.recordSubmitted(version)
-        let request = OperationRequest(id: .none, epoch: interval, group: id, object: object.head, steps: [])
-        logAndReplicate(
-            operations, kind: kind, prior: neededVersion(object), outputs: [], errno: 0, for: request,
-            from: SessionID(0), object: object)
+        resolution?.ordered.insert(version)
+        replicator.submitInternalWrite(
+            VersionChanges(operations: steps), kind, of: object, prior: neededVersion(object))
         return version
     }
 
+    /// Orders a write that keeps the version's modification time. False if that is not possible now.
+    func submitSalvage(_ operations: [Transaction.Operation], of object: ObjectID) -> Bool {
+        let head = object.head
+        guard phase == .active, !isPausedForMerge, replicator.writes.count < PGLimits.writesInFlight,
+            !scheduler.isHeldWithDraft(head),
+            !recoverer.isMissingOnAnyMember(object), !recovery.isWaitingForWrites(of: head),
+            operations.count <= PGLimits.draftOperations, host.hasSpace(for: Transaction(operations))
+        else { return false }
+        let before = store.objectInfo(of: object)
+        var changes = VersionChanges(operations: operations)
+        replicator.setInfo(of: object, before.flags, &changes, modified: before.modified)
+        reader.invalidateReads(of: head)
+        submitEntry(.modify, object, changes.operations)
+        return true
+    }
+
     private func remove(_ object: ObjectID) {
-        submitInternalWrite(.delete, object)
-        recovery.recordGivenUp(object)
+        submitEntry(.delete, object)
+        recoverer.recordGivenUp(object)
     }
 
     /// Logs a new version that every member records as missing. Once all have committed the entry, the local object
     /// is stamped with the new version.
     private func beginRestoration(_ object: ObjectID, applying salvage: [Transaction.Operation]? = nil) {
-        let version = submitInternalWrite(.modify, object)
-        unfoundResolution?.restoreObject((object, salvage), at: version)
+        let version = submitEntry(.modify, object)
+        resolution?.restorations[version] = (object, salvage)
     }
 
     /// Clears a clone's overlap, because it now follows a different older clone.
-    func clearOverlap(_ clone: ObjectID) {
+    private func clearOverlap(_ clone: ObjectID) {
         guard var record = store.cloneRecord(of: clone), !record.overlap.isEmpty else { return }
         record.overlap = .nothing
         var changes = VersionChanges()
         changes.operations.append(.setAttribute(clone, name: Name.snapshotsAttribute, value: record.encoded))
-        setInfo(of: clone, [.hasSnapshots], &changes, modified: store.objectInfo(of: clone).modified)
-        submitInternalWrite(.modify, clone, changes.operations)
+        replicator.setInfo(of: clone, [.hasSnapshots], &changes, modified: store.objectInfo(of: clone).modified)
+        submitEntry(.modify, clone, changes.operations)
     }
 
     /// Removes clones from their head's record; a whiteout is removed with the last clone.
-    func removeClonesFromSnapSet(_ clones: Set<SnapID>, of head: ObjectID) {
+    private func removeClonesFromSnapSet(_ clones: Set<SnapID>, of head: ObjectID) {
         let before = store.objectInfo(of: head)
         guard before.flags.contains(.hasSnapshots) else { return }
         var set = store.snapSet(of: head)
         guard set.forget(clones) else { return }
         if set.clones.isEmpty, before.flags.contains(.isWhiteout) {
-            submitInternalWrite(.delete, head, [.remove(head)])
+            submitEntry(.delete, head, [.remove(head)])
             return
         }
         var changes = VersionChanges()
         changes.operations.append(.setAttribute(head, name: Name.snapshotsAttribute, value: set.encoded))
-        setInfo(of: head, before.flags, &changes, modified: before.modified)
-        submitInternalWrite(.modify, head, changes.operations)
+        replicator.setInfo(of: head, before.flags, &changes, modified: before.modified)
+        submitEntry(.modify, head, changes.operations)
     }
 
     // MARK: Completion
 
     /// Handles an internal entry that every member has committed. Call this before requests for its object continue.
     func lostEntryCommitted(_ version: Version) {
-        guard unfoundResolution?.recordCommitted(version) == true else { return }
-        if let (object, salvage) = unfoundResolution?.takeRestoration(at: version) {
+        guard resolution?.ordered.remove(version) != nil else { return }
+        if let (object, salvage) = resolution?.restorations.removeValue(forKey: version) {
             restoreObject(object, version, applying: salvage)
         }
         endUnfoundResolution()
     }
 
     private func endUnfoundResolution() {
-        guard let done = unfoundResolution, done.inProgress == 0 else { return }
-        unfoundResolution = nil
+        guard let done = resolution, done.ordered.isEmpty else { return }
+        resolution = nil
         sendUnfoundReply(.done(done.counts), done.request, done.client)
     }
 
@@ -379,7 +369,7 @@ extension PlacementGroup {
         let before = store.objectInfo(of: object)
         var steps = salvage ?? []
         var (flags, modified) = (before.flags, before.modified)
-        let isOlder = unfoundResolution?.decision == .revert || salvage != nil
+        let isOlder = resolution?.decision == .revert || salvage != nil
         if !isOlder {
             steps += [.remove(object), .touch(object)]
             (flags, modified) = (.isWhiteout, host.wallNanoseconds)
@@ -404,12 +394,12 @@ extension PlacementGroup {
             flags: flags)
         steps.append(.setAttribute(object, name: ObjectInfo.attribute, value: info.encoded))
         steps += copy.clearMissing(object)
-        commit(Transaction(steps), .unawaited)
+        keeper.commit(Transaction(steps))
         // Requests wait for this extra log entry, which is stored after the restored object. So no client sees the
         // object before it is durable here.
-        submitInternalWrite(.error, object)
-        recovery.recordGivenUp(object)
-        continueRecovery()
+        submitEntry(.error, object)
+        recoverer.recordGivenUp(object)
+        recoverer.continueRecovery()
     }
 
     // MARK: Versions without data
@@ -418,11 +408,11 @@ extension PlacementGroup {
     /// full.
     func removeUnfound(_ version: ObjectID) -> Bool {
         let head = version.head
-        guard !isHeldWithDraft(head), !scrubber.isBeingCompared(head),
-            !store.listedVersions(of: head).contains(where: isMissingOnAnyMember),
-            unfoundResolution?.inProgress ?? 0 < UnfoundLimits.batchSize
+        guard !scheduler.isHeldWithDraft(head), !scrubber.isBeingCompared(head),
+            !store.listedVersions(of: head).contains(where: recoverer.isMissingOnAnyMember),
+            resolution?.ordered.count ?? 0 < UnfoundLimits.batchSize
         else { return false }
-        invalidateReads(of: head)
+        reader.invalidateReads(of: head)
         version == head ? removeHead(head) : removeClone(version)
         return true
     }
@@ -431,10 +421,8 @@ extension PlacementGroup {
         let before = store.objectInfo(of: head)
         var draft = ObjectDraft(head, exists: true, flags: before.flags)
         draft.append(.remove(head))
-        unfoundResolution?.recordSubmitted(nextVersion())
-        submitDraft(
-            &draft, before: before, OperationRequest(id: .none, epoch: interval, group: id, object: head, steps: []),
-            SessionID(0))
+        resolution?.ordered.insert(nextVersion())
+        executor.submitInternalWrite(&draft, before: before)
     }
 
     private func removeClone(_ clone: ObjectID) {
@@ -442,6 +430,6 @@ extension PlacementGroup {
             clearOverlap(clone.at(newer))
         }
         removeClonesFromSnapSet([clone.snap], of: clone.head)
-        submitInternalWrite(.delete, clone, removalFromIndex(of: clone) + [.remove(clone)])
+        submitEntry(.delete, clone, snapIndex.removal(of: clone) + [.remove(clone)])
     }
 }

@@ -4,7 +4,7 @@ import Protocol
 import Storage
 import Wire
 
-extension PlacementGroup {
+extension StepExecutor {
     /// Runs a class method, and returns its outcome and the resulting draft.
     func callClassMethod(_ call: ClassCall, in execution: Execution) -> (outcome: StepOutcome, draft: ObjectDraft) {
         guard let method = host.classes.method(call) else {
@@ -13,7 +13,7 @@ extension PlacementGroup {
         guard call.changes || !method.changes, execution.fetched.count <= PGLimits.classReads else {
             return (.failed(errno: Errno.invalid), execution.draft)
         }
-        let context = DraftContext(pg: self, execution: execution, method: method)
+        let context = DraftContext(executor: self, execution: execution, method: method)
         do throws(ClassFailure) {
             let output = try method.body(context, call.input)
             guard output.count <= OperationLimits.classData else {
@@ -31,25 +31,23 @@ extension PlacementGroup {
 
 /// A draft, as a method of an object class sees it.
 private final class DraftContext<Host: PGHost>: ObjectContext {
-    let pg: PlacementGroup<Host>
+    let executor: StepExecutor<Host>
     var execution: Execution
     let method: ObjectClasses.Method
 
-    init(pg: PlacementGroup<Host>, execution: Execution, method: ObjectClasses.Method) {
-        self.pg = pg
-        self.execution = execution
-        self.method = method
+    init(executor: StepExecutor<Host>, execution: Execution, method: ObjectClasses.Method) {
+        (self.executor, self.execution, self.method) = (executor, execution, method)
     }
 
     var client: UInt64 { execution.request.id.client }
-    var clientName: String { pg.host.name(of: execution.client) ?? "unknown" }
-    var wallNanoseconds: UInt64 { pg.host.wallNanoseconds }
-    var level: FormatLevel { pg.host.flags.level }
+    var clientName: String { executor.host.name(of: execution.client) ?? "unknown" }
+    var wallNanoseconds: UInt64 { executor.host.wallNanoseconds }
+    var level: FormatLevel { executor.host.flags.level }
 
     func anyVersionHas(attribute name: Name) -> Bool {
         let head = execution.draft.object.head
-        let versions = [head] + pg.store.snapSet(of: head).clones.map { head.at($0) }
-        return versions.contains { pg.host.attribute(name, of: $0) != nil }
+        let versions = [head] + executor.store.snapSet(of: head).clones.map { head.at($0) }
+        return versions.contains { executor.host.attribute(name, of: $0) != nil }
     }
 
     func perform(_ step: ObjectOperation) throws(ClassFailure) -> Bytes {
@@ -59,7 +57,7 @@ private final class DraftContext<Host: PGHost>: ObjectContext {
         }
         guard method.changes || !step.isWrite else { throw .errno(Errno.invalid) }
         if method.isLoaded, step.isWrite { try chargeMetadataBudget(step) }
-        switch step.isWrite ? pg.applyStep(step, in: &execution) : pg.evaluate(step, in: execution) {
+        switch step.isWrite ? executor.applyStep(step, in: &execution) : executor.evaluate(step, in: execution) {
         case .done(let output): return output
         case .failed(let errno): throw .errno(errno)
         case .reads(let offset, let length): throw .reads(offset: offset, length: length)
@@ -80,10 +78,10 @@ private final class DraftContext<Host: PGHost>: ObjectContext {
         let draft = execution.draft
         guard draft.exists else { throw .errno(Errno.noEntry) }
         if draft.operations.isEmpty {
-            return pg.store.extents(of: draft.object, offset: offset, length: length)
+            return executor.store.extents(of: draft.object, offset: offset, length: length)
         }
         // Data that is not stored yet has no holes.
-        let end = min(offset + length, pg.store.size(in: draft))
+        let end = min(offset + length, executor.store.size(in: draft))
         return offset < end ? [offset..<end] : []
     }
 }

@@ -1,52 +1,10 @@
-import ClusterMap
 import Protocol
 import Storage
 import Wire
 
 /// Objects and their snapshots. Clones are separate objects, next to their head in storage order. A write that changes
 /// both is one transaction, with a log entry for each. An object without snapshots has none of this.
-extension PlacementGroup {
-    func isRemoved(_ snap: SnapID) -> Bool { snapshots?.removed.contains(snap) ?? false }
-
-    // MARK: Reading
-
-    /// The clone that a request needs besides the head, if any. The head must exist.
-    func clone(neededBy request: OperationRequest) -> ObjectID? {
-        // A request that lists the versions needs all of them, so it waits for each absent one in turn.
-        if !copy.missing.isEmpty, request.steps.contains(.listSnaps),
-            let lacked = store.snapSet(of: request.object).clones.first(where: {
-                copy.missing[request.object.at($0)] != nil
-            })
-        {
-            return request.object.at(lacked)
-        }
-        var snap = request.snap
-        if case .rollback(let target)? = request.steps.first { snap = target }
-        guard snap != .head else { return nil }
-        return store.snapSet(of: request.object).candidateClone(for: snap).map { request.object.at($0) }
-    }
-
-    /// Selects the heads of the objects that exist now, or existed at a snapshot. For `.none`, selects all that have
-    /// any version. Objects that this copy lacks count as existing.
-    func existingHeads(_ objects: [ObjectID], at snap: SnapID) -> [ObjectID] {
-        if snap == .none { return objects.filter { $0.snap == .head } }
-        let hasClones = !host.pgKeys(
-            id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd, limit: 1
-        ).isEmpty
-        guard hasClones || snap != .head || objects.contains(where: { $0.snap != .head }) else { return objects }
-        return objects.filter { object in
-            guard object.snap == .head else { return false }
-            guard copy.missing[object] == nil else { return true }
-            let request = OperationRequest(
-                id: .none, epoch: interval, group: id, object: object, steps: [], snap: snap)
-            // Wait for a missing clone: the head alone does not tell whether that clone serves the snapshot.
-            if let clone = clone(neededBy: request), copy.missing[clone] != nil { return true }
-            return store.makeDraft(of: request).exists
-        }
-    }
-
-    // MARK: Writing
-
+extension StepExecutor {
     /// Submits a write to an object that has snapshots, or with a snapshot context. First clones the object's present
     /// state, if a snapshot needs it.
     func finishWriteWithSnapshots(
@@ -58,7 +16,8 @@ extension PlacementGroup {
         let size = draft.isStored ? store.size(of: head) ?? 0 : 0
         // The clone that this write may create.
         let clone = head.at(request.context.sequence)
-        guard request.context.sequence <= set.sequence || loadIfNeeded(.record(clone), for: request, client) else {
+        guard request.context.sequence <= set.sequence || reader.loadOrRestart(.record(clone), for: request, client)
+        else {
             return
         }
         var versions = VersionChanges()
@@ -77,24 +36,11 @@ extension PlacementGroup {
                 versions.operations.append(.setAttribute(head, name: Name.snapshotsAttribute, value: set.encoded))
             }
             let flags: ObjectFlags = draft.exists ? [.hasSnapshots] : [.hasSnapshots, .isWhiteout]
-            setInfo(of: head, flags, &versions, modified: request.dialect?.modified)
+            replicator.setInfo(of: head, flags, &versions, modified: request.dialect?.modified)
         }
-        logAndReplicate(
+        replicator.logAndReplicate(
             versions.operations, kind: isKept ? .modify : .delete, prior: prior, outputs: draft.outputs, errno: 0,
             for: request, from: client, after: versions.entries)
-    }
-
-    /// Sets an object's info, with the version of the next log entry.
-    ///
-    /// - Parameter modified: when its content changed last; by default, now.
-    func setInfo(
-        of object: ObjectID, _ flags: ObjectFlags, _ changes: inout VersionChanges, modified: UInt64? = nil
-    ) {
-        let info = ObjectInfo(
-            version: nextVersion(after: changes.entries.count), modified: modified ?? host.wallNanoseconds,
-            digests: store.digests(of: object, before: store.objectInfo(of: object), after: changes.operations),
-            flags: flags)
-        changes.operations.append(.setAttribute(object, name: ObjectInfo.attribute, value: info.encoded))
     }
 
     /// Creates the clone that a write requires. Returns an errno if that is impossible: EAGAIN while there are too many
@@ -117,7 +63,7 @@ extension PlacementGroup {
             .removeAttribute(clone, name: Name.watchersAttribute),
             .setPGKeys(id, entries: made.record.snaps.map { KeyValue(PGKeys.snapIndexKey($0, clone), .empty) }),
         ]
-        setInfo(of: clone, [.hasSnapshots], &changes, modified: store.objectInfo(of: head).modified)
+        replicator.setInfo(of: clone, [.hasSnapshots], &changes, modified: store.objectInfo(of: head).modified)
         changes.entries.append(
             LogEntry(
                 kind: .clone, object: clone, version: nextVersion(), prior: store.version(of: clone), request: .none))
@@ -127,8 +73,7 @@ extension PlacementGroup {
     /// Refuses a change because its clone cannot be created. A refusal with EAGAIN is not logged.
     private func refuseForFailedClone(_ request: OperationRequest, _ client: SessionID, errno: Int32, prior: Version) {
         guard errno == Errno.tryAgain else {
-            return logAndReplicate(
-                [], kind: .error, prior: prior, outputs: [], errno: errno, for: request, from: client)
+            return replicator.logOutcome(of: request, client, errno: errno, prior: prior)
         }
         refuseUntilRetry(request, client, errno: errno)
     }
@@ -168,10 +113,10 @@ extension PlacementGroup {
         let info = store.objectInfo(of: head)
         let (prior, flags) = (info.version, info.flags)
         func nothing(errno: Int32) {
-            logAndReplicate([], kind: .error, prior: prior, outputs: [.empty], errno: errno, for: request, from: client)
+            replicator.logOutcome(of: request, client, errno: errno, prior: prior, outputs: [.empty])
         }
         guard request.steps.count == 1 else { return nothing(errno: Errno.invalid) }
-        guard !self.isRemoved(snap) else { return nothing(errno: Errno.stale) }
+        guard !isRemoved(snap) else { return nothing(errno: Errno.stale) }
         let exists = prior != .zero && !flags.contains(.isWhiteout)
         var set = flags.contains(.hasSnapshots) ? store.snapSet(of: head) : SnapSet()
         let records = { [self] (clone: SnapID) in store.cloneRecord(of: head.at(clone)) }
@@ -193,11 +138,11 @@ extension PlacementGroup {
             }
             host.occurred(.rolledBack)
             let made = changes.newClone
-            set.rolledBack(to: id, size: self.store.size(of: clone) ?? 0) { version in
+            set.rolledBack(to: id, size: store.size(of: clone) ?? 0) { version in
                 if version == made?.id { return made?.record }
                 // Ignore the local record of a missing clone. It may predate the trimming of the next older clone, and
                 // claim too much overlap.
-                return copy.missing[head.at(version)] == nil ? records(version) : nil
+                return missing[head.at(version)] == nil ? records(version) : nil
             }
             changes.operations.append(.clone(clone, to: head))
             changes.operations.append(
@@ -205,75 +150,11 @@ extension PlacementGroup {
             if let watchers = host.attribute(Name.watchersAttribute, of: head), exists {
                 changes.operations.append(.setAttribute(head, name: Name.watchersAttribute, value: watchers))
             }
-            setInfo(of: head, [.hasSnapshots], &changes)
-            logAndReplicate(
+            replicator.setInfo(of: head, [.hasSnapshots], &changes)
+            replicator.logAndReplicate(
                 changes.operations, kind: .modify, prior: prior, outputs: [.empty], errno: 0, for: request,
                 from: client, after: changes.entries)
         }
-    }
-
-    var sharing: SharingRestorer<Host> { SharingRestorer(host: host, isErasureCoded: isErasureCoded) }
-
-    // MARK: The index
-
-    /// Removes a clone that this copy has, or is about to replace, from the index.
-    func removalFromIndex(of object: ObjectID) -> [Transaction.Operation] {
-        guard object.snap != .head, let record = store.cloneRecord(of: object) else { return [] }
-        return record.snaps.map { removalFromIndex(of: object, $0) }
-    }
-
-    func removalFromIndex(of clone: ObjectID, _ snap: SnapID) -> Transaction.Operation {
-        PGKeys.removal(of: PGKeys.snapIndexKey(snap, clone), in: id)
-    }
-
-    /// Indexes a clone that another member sends.
-    func additionToIndex(of part: ObjectPart) -> [Transaction.Operation] {
-        guard part.object.snap != .head, part.exists,
-            let value = part.attributes.first(where: { $0.name == Name.snapshotsAttribute })?.value,
-            // Data from a peer may be malformed.
-            let record = try? CloneRecord(decoding: value), !record.snaps.isEmpty
-        else { return [] }
-        return [
-            .setPGKeys(
-                id, entries: record.snaps.map { KeyValue(PGKeys.snapIndexKey($0, part.object), .empty) })
-        ]
-    }
-
-    /// The snapshot and the clone of a key of the snapshot index. A key that cannot be read means a broken store.
-    func decodeIndexKey(by key: Bytes) -> (snap: SnapID, clone: ObjectID) {
-        do {
-            return try PGKeys.clone(ofIndex: key)
-        } catch {
-            preconditionFailure("group \(id): a key of the snapshots' index cannot be read: \(error)")
-        }
-    }
-
-    // MARK: When clones may be trimmed
-
-    /// Trimming waits for recovery, but not for OSDs that are down: they may stay away for days. If space is short, it
-    /// waits only until this copy has all objects.
-    var mayTrimSnapshots: Bool {
-        guard phase == .active else { return false }
-        return !recovery.isWorking || missing.isEmpty && (!hasSpace || recovery.lacksSpace || !backfills.full.isEmpty)
-    }
-
-    /// True if no request, scrub or recovery stands in the way of trimming the clone.
-    func mayTrim(_ clone: ObjectID) -> Bool {
-        guard !scrubber.isBeingCompared(clone.head) else { return false }
-        guard !requests.isInUse(clone.head), !requests.hasWaitingRequests(clone.head) else { return false }
-        return !recovery.isWorking || mayTrimDuringRecovery(clone.head)
-    }
-
-    /// True if enough members have all versions that the trim changes. The other members get only the log entries.
-    private func mayTrimDuringRecovery(_ head: ObjectID) -> Bool {
-        guard recovery.busyVersions(of: head).isEmpty, backfills.current?.isEnding != true,
-            members.allSatisfy(\.mayMissAnotherWrite)
-        else { return false }
-        let versions = store.listedVersions(of: head)
-        let whole = members.count { member in
-            member.isComplete && acting.contains(member.osd) && !versions.contains(where: member.isMissing)
-        }
-        return whole >= copiesNeeded
     }
 }
 

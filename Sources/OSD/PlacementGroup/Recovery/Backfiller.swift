@@ -2,8 +2,37 @@ import Protocol
 import Storage
 import Wire
 
-/// Backfills members one at a time; see `Backfill`.
-extension PlacementGroup {
+/// Backfills members one at a time, on the primary; see `Backfill`.
+final class Backfiller<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesPeerer, UsesScheduler, UsesReplicator,
+    ReadsRecovery, UsesRecoverer, ReadsDamage
+{
+    /// In an activated PG, each incomplete member is the current target, or is queued.
+    private(set) var backfills = Backfills()
+
+    func queueIncompleteMembers() {
+        backfills = Backfills(of: members.filter { !$0.isComplete }.map(\.osd))
+        for member in members where !member.isComplete {
+            host.occurred(member.position == .nothing ? .backfillStarted : .backfillResumed)
+        }
+    }
+
+    func cancel() {
+        host.releaseReservation(.backfilling, for: slot)
+        backfills = Backfills()
+    }
+
+    // `Backfills` documents these.
+    func retryFullTargets() { backfills.retryFullTargets() }
+    func markMissing(_ object: ObjectID, on osd: OSDID) -> Bool { backfills.markMissing(object, on: osd) }
+    func markPushed(_ object: ObjectID, on osd: OSDID) { backfills.markPushed(object, on: osd) }
+    func forgetReportedVersion(_ object: ObjectID, on osd: OSDID) { backfills.forgetReportedVersion(object, on: osd) }
+
+    /// True if the member's backfill has passed the object, or the member needs no backfill.
+    func isBackfilled(_ member: Member, upTo object: ObjectID) -> Bool {
+        member.position.covers(object)
+            || (backfills.current.map { $0.target == member.osd && $0.isInSync(object) } ?? false)
+    }
+
     func beginBackfill(of target: OSDID) {
         precondition(target != me, "group \(id): \(target) would backfill itself")
         var cursor: ObjectID?
@@ -12,32 +41,17 @@ extension PlacementGroup {
         host.requestReservation(.backfilling, for: slot)
     }
 
-    /// The OSD grants this PG a reservation of this kind.
-    public func reservationGranted(_ kind: ReservationKind) {
-        switch kind {
-        case .scrubbing, .beingScrubbed: scrubber.scrubReservationGranted(kind)
-        case .removing: continueRemoval()
-        case .backfilling:
-            guard isActivated, let backfill = backfills.current, backfill.stage == .waitingHere else {
-                return host.releaseReservation(.backfilling, for: slot)
-            }
-            guard mayBeginBackfill else {
-                // Release the reservation for other PGs. This PG requests another when backfill is allowed again.
-                backfills.requeueCurrent()
-                return host.releaseReservation(.backfilling, for: slot)
-            }
-            backfills.reservationGranted()
-            send(.reserve, to: backfill.target)
-        case .beingBackfilled:
-            guard case .replica = phase, let primary else {
-                return host.releaseReservation(.beingBackfilled, for: slot)
-            }
-            // An object may not fit although backfill is allowed. The primary would send it again at once.
-            let canAccept = mayBeBackfilled && !backfills.hasRefusedObject
-            if !canAccept { backfills.recordRefusal() }
-            send(.reserved(canAccept), to: primary)
-            if !canAccept { host.releaseReservation(.beingBackfilled, for: slot) }
+    func reservationGranted() {
+        guard isActivated, let backfill = backfills.current, backfill.stage == .waitingHere else {
+            return host.releaseReservation(.backfilling, for: slot)
         }
+        guard recoverer.mayBeginBackfill else {
+            // Release the reservation for other PGs. This PG requests another when backfill is allowed again.
+            backfills.requeueCurrent()
+            return host.releaseReservation(.backfilling, for: slot)
+        }
+        backfills.reservationGranted()
+        send(.reserve, to: backfill.target)
     }
 
     func receivedReservation(_ isGranted: Bool, from osd: OSDID) {
@@ -62,11 +76,14 @@ extension PlacementGroup {
     private func pruneBackfillTarget(_ remote: [ObjectVersion], more: Bool, after: ObjectID?, on osd: OSDID) {
         if let first = remote.first, let after, first.object <= after { return }
         let outdated = remote.filter { entry in
-            guard !isMissingOnAnyMember(entry.object), !isBeingWritten(entry.object) else { return false }
+            guard !recoverer.isMissingOnAnyMember(entry.object), !scheduler.isBeingWritten(entry.object) else {
+                return false
+            }
             let present = store.version(of: entry.object)
             // Keep an outdated version while the current one has only one copy.
             return present == .zero
-                || present != entry.version && copyCount(of: entry.object) >= 2 && damage.objects[entry.object] == nil
+                || present != entry.version && recoverer.copyCount(of: entry.object) >= 2
+                    && damage.objects[entry.object] == nil
         }
         for entry in outdated {
             host.occurred(.prunedOutdated)
@@ -82,12 +99,10 @@ extension PlacementGroup {
         backfills.deferUntilSpace()
         host.releaseReservation(.backfilling, for: slot)
         // If only full targets are left, the members that are already backfilled start serving without them.
-        if backfills.areAllFull,
-            members.contains(where: { $0.isComplete && !acting.contains($0.osd) })
-        {
-            rechooseActingSet()
+        if backfills.areAllFull, members.contains(where: { $0.isComplete && !acting.contains($0.osd) }) {
+            peerer.rechooseActingSet()
         }
-        continueRecovery()
+        recoverer.continueRecovery()
     }
 
     /// Pauses the backfill of a member that has run out of space. Once no pushes to the member are in flight, its
@@ -96,13 +111,13 @@ extension PlacementGroup {
         guard let backfill = backfills.current(of: osd, at: .running),
             backfill.pending.contains(where: { recovery.lacksSpace(for: $0, on: osd) }), !recovery.isPushing(to: osd)
         else { return }
-        recovery.forget(unlessMissing: backfill.pending)
+        recoverer.forget(unlessMissing: backfill.pending)
         // When backfill resumes, it rescans the current window.
         backfills.pause()
         send(.reserve, to: osd)
         // A rollback may have waited for a clone of the window.
-        for object in backfill.pending.sorted() { resumeWaitingRequests(object.head) }
-        wakeWriters(without: osd)
+        for object in backfill.pending.sorted() { scheduler.resumeWaitingRequests(object.head) }
+        scheduler.wakeWriters(without: osd)
     }
 
     /// Asks the member which objects it has after the cursor. Until it answers, it only logs writes to objects after
@@ -134,6 +149,16 @@ extension PlacementGroup {
     private func missingObjects(by osd: OSDID) -> [MissingObject] {
         let missing = members[osd]?.missing.values.sorted { $0.object < $1.object }
         return Array(missing?.prefix(PGLimits.missingObjects) ?? [])
+    }
+
+    /// The pending objects that become missing on the target when its window ends. If the target is the only OSD with
+    /// the needed version of an object, the object is not missing there, unless the target has failed to send it.
+    private func missingObjects(in backfill: Backfill) -> [MissingObject] {
+        backfill.pending.sorted().compactMap { object in
+            let (need, have) = (neededVersion(object), backfill.reportedVersions[object] ?? .zero)
+            if have == need, !recovery.hasFailed(backfill.target, toSend: object) { return nil }
+            return MissingObject(object: object, need: need, have: have < need ? have : .zero)
+        }
     }
 
     /// This member's objects after `after`, with their versions.
@@ -181,10 +206,10 @@ extension PlacementGroup {
         where right[object] != old[object] || right[object] == .zero || missing[object] != nil {
             backfills.recordDifference(in: object, had: old[object])
             // Another member may be too full for the object, but this one may have space.
-            recovery.retry(object)
+            recoverer.retry(object)
         }
         finishBackfillWindowIfDone()
-        continueRecovery()
+        recoverer.continueRecovery()
     }
 
     /// When the member has every object of the window, backfill continues with the next window, or ends. Objects that
@@ -203,11 +228,11 @@ extension PlacementGroup {
             backfills.markLastWindowEnding()
             // A complete copy's log may become authoritative in the next interval, so other disks must first have the
             // data of its log-only writes.
-            if writes.contains(where: { $0.loggedOnly.contains(target) }) { return }
+            if replicator.writes.contains(where: { $0.loggedOnly.contains(target) }) { return }
         }
         let missingItems = missingObjects(in: backfill)
-        for missing in missingItems { members[index].markMissing(missing) }
-        recovery.markMissing(unavailable: missingItems.map(\.object))
+        for missing in missingItems { roster[index].markMissing(missing) }
+        recoverer.markMissing(unavailable: missingItems.map(\.object))
         backfills.closeWindow()
         if let boundary = backfill.boundary {
             setBackfillPosition(of: target, .upTo(boundary))
@@ -218,31 +243,14 @@ extension PlacementGroup {
         }
     }
 
-    /// The pending objects that become missing on the target when its window ends. If the target is the only OSD with
-    /// the needed version of an object, the object is not missing there, unless the target has failed to send it.
-    private func missingObjects(in backfill: Backfill) -> [MissingObject] {
-        backfill.pending.sorted().compactMap { object in
-            let (need, have) = (neededVersion(object), backfill.reportedVersions[object] ?? .zero)
-            if have == need, !recovery.hasFailed(backfill.target, toSend: object) { return nil }
-            return MissingObject(object: object, need: need, have: have < need ? have : .zero)
-        }
-    }
-
     /// True if a member whose backfill is about to end would get only the log entry of a write to the object.
     func isBackfillEnding(without object: ObjectID) -> Bool {
         guard let backfill = backfills.current, backfill.isEnding else { return false }
         return members[backfill.target]?.isMissing(object) == true
     }
 
-    /// Resumes writes that waited because a member lacks their objects: its backfill is no longer about to end, or it
-    /// is full.
-    func wakeWriters(without osd: OSDID) {
-        let missingItems = members[osd]?.missing.keys.sorted() ?? []
-        for object in missingItems { resumeWaitingRequests(object.head) }
-    }
-
     private func setBackfillPosition(of osd: OSDID, _ position: BackfillPosition) {
-        if let index = members.index(of: osd) { members[index].advanceBackfill(to: position) }
+        if let index = members.index(of: osd) { roster[index].advanceBackfill(to: position) }
     }
 
     func backfillStored(by osd: OSDID) {
@@ -251,37 +259,11 @@ extension PlacementGroup {
         setBackfillPosition(of: osd, .complete)
         backfills.finish()
         host.releaseReservation(.backfilling, for: slot)
-        wakeWriters(without: osd)
+        scheduler.wakeWriters(without: osd)
         // The acting set is normally chosen again when recovery ends. Do not rely on that here: unfound objects or full
         // members can keep recovery from ending.
         let isWhole = backfills.targets.isEmpty && recovery.missing.isEmpty
-        if phase == .peered || backfills.areAllFull && !isWhole { rechooseActingSet() }
-        continueRecovery()
-    }
-
-    // MARK: The member that is backfilled
-
-    /// Whether this incomplete copy may accept backfill. Normally the remaining space is reserved for clients. But if
-    /// the PG has too few complete copies to serve, this copy accepts at the second request, because another member may
-    /// have had space.
-    var mayBeBackfilled: Bool { host.acceptsBackfill || (!mayServe && backfills.wasRefused && !host.isFull) }
-
-    /// Records that this copy is valid up to an object, except for the objects in `missingItems`.
-    func recordBackfillProgress(_ object: ObjectID, except missingItems: [MissingObject]) {
-        guard phase == .replica(activated: true), !info.isComplete, missingItems.allSatisfy(mayBeMissing) else {
-            return
-        }
-        guard !missingItems.isEmpty || !info.lastBackfill.covers(object) else { return }
-        let position = info.lastBackfill.covers(object) ? info.lastBackfill : .upTo(object)
-        commit(Transaction([copy.advanceBackfill(to: position, except: missingItems)]), .unawaited)
-    }
-
-    /// Marks this copy complete: it has every object except those in `missingItems`.
-    func completeBackfill(except missingItems: [MissingObject], primary: OSDID) {
-        guard phase == .replica(activated: true), missingItems.allSatisfy(mayBeMissing) else { return }
-        host.releaseReservation(.beingBackfilled, for: slot)
-        commit(
-            Transaction([copy.advanceBackfill(to: .complete, except: missingItems)]),
-            .backfillStored(interval: interval, primary: primary))
+        if phase == .peered || backfills.areAllFull && !isWhole { peerer.rechooseActingSet() }
+        recoverer.continueRecovery()
     }
 }
