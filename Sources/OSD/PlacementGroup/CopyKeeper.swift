@@ -77,6 +77,7 @@ final class CopyKeeper<Host: PGHost>: PGComponent<Host>, ChangesCopy, UsesReader
 
     func apply(_ write: FlatWrite, _ purpose: CommitPurpose) {
         copy.append(write.entry)
+        assert(!isErasureCoded || !isPrimary)
         commits.append(purpose)
         host.commit(write.change, for: slot)
     }
@@ -99,6 +100,7 @@ final class CopyKeeper<Host: PGHost>: PGComponent<Host>, ChangesCopy, UsesReader
 
     /// Trims the log. Returns the store operations that persist the trim.
     func trimLog(to version: Version) -> [Transaction.Operation] {
+        assert(version <= lastUpdate)
         host.occurred(.logTrimmed)
         return copy.trimLog(to: version, requestsKept: host.tuning.requestsKept)
     }
@@ -107,6 +109,7 @@ final class CopyKeeper<Host: PGHost>: PGComponent<Host>, ChangesCopy, UsesReader
 
     /// Marks the object missing in this copy, or removes it if `need` is zero. True if the object has to be pulled.
     func markOwnCopyCorrupt(_ object: ObjectID, need: Version) -> Bool {
+        assert(range.contains(object))
         reader.invalidateReads(of: object)
         guard need != .zero else {
             commit(Transaction([.remove(object)]))
@@ -149,6 +152,7 @@ final class CopyKeeper<Host: PGHost>: PGComponent<Host>, ChangesCopy, UsesReader
     /// Takes back this copy's bad object when no OSD could send another. If it is still unchanged here, it counts as
     /// present again, so that its readable parts can be read. False if it has changed.
     func restoreOwnCopy(of object: ObjectID) -> Bool {
+        assert(isPrimary)
         guard let missingItem = missing[object], missingItem.need == store.version(of: object),
             copy.arriving[object] == nil
         else { return false }
@@ -226,5 +230,11 @@ final class CopyKeeper<Host: PGHost>: PGComponent<Host>, ChangesCopy, UsesReader
             // valid copy again.
             commit(Transaction(objects.flatMap { snapIndex.removal(of: $0) + [.remove($0)] }), .removal)
         }
+    }
+
+    func checkInvariants() {
+        assert(!isRemoving || phase == .stray)
+        // The primary logs only what it has handed to the store.
+        assert(phase != .active || !commits.isEmpty || copy.committedThrough == lastUpdate)
     }
 }

@@ -5,7 +5,7 @@ import Wire
 /// What the primary knows of an OSD that takes part in writes, including itself.
 struct Member {
     let osd: OSDID
-    /// The newest version that is on the member's disk.
+    /// The newest version that is on the member's disk. It only grows, and never passes the log's head.
     private(set) var committed = Version.zero
     /// Whether the member last reported that it is full. For the local store, ask the host instead.
     private(set) var isFull = false
@@ -14,7 +14,7 @@ struct Member {
     /// The member's missing set. The primary's own set is in `LocalCopy` instead.
     private(set) var missing: MissingSet
     /// The first write that is withheld from the member. It gets only the log entry, once other members have the data
-    /// on disk.
+    /// on disk. Nil unless recovery is working.
     private(set) var withheld: Version?
 
     init(_ osd: OSDID, position: BackfillPosition, missing: MissingSet) {
@@ -83,11 +83,16 @@ final class Roster {
         @inline(__always) _modify { yield &members[index] }
     }
 
-    func add(_ member: Member) { members.append(member) }
+    func add(_ member: Member) {
+        assert(others.isEmpty && !members.contains(member.osd))
+        members.append(member)
+    }
+
     func removeAll() { (members, others) = ([], []) }
 
     /// All members have stored the history up to `version`.
     func activate(acting: [OSDID], primary: OSDID, at version: Version) {
+        assert(others.isEmpty && members.contains(primary) && acting.allSatisfy(members.contains))
         func rank(_ osd: OSDID) -> Int { acting.firstIndex(of: osd) ?? acting.count + Int(osd.rawValue) }
         members.sort { rank($0.osd) < rank($1.osd) }
         for index in members.indices { _ = members[index].recordCommit(through: version) }

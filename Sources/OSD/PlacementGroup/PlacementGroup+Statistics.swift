@@ -97,8 +97,9 @@ extension PlacementGroup {
         }
         let held = members.map { "\($0.osd) at \($0.committed) \($0.position) lacks \($0.missing.count)" }
         return "\(id) on \(me) in \(interval): \(phase), acting \(acting), up \(up), log \(log.tail)..\(log.head), "
-            + "\(info.lastBackfill), les \(info.lastEpochStarted), missing \(missing.count), \(keeper.commits.count) commits, "
-            + "\(replicator.writes.count) writes, \(scheduler.requests.early.count) waiting, members \(held), "
+            + "\(info.lastBackfill), les \(info.lastEpochStarted), missing \(missing.count), "
+            + "\(keeper.commits.count) commits, \(replicator.writes.count) writes, "
+            + "\(scheduler.requests.early.count) waiting, members \(held), "
             + "\(recovery.summary), backfill \(backfill ?? "none"), scrub \(scrubber.summary)"
             + (erasure.map { ", \($0.traceSummary)" } ?? "")
     }

@@ -21,6 +21,8 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
     public private(set) var hasStarted = false
     /// Messages queued behind a write that waits for the store to load data. That write is the first element.
     private var backlog: Deque<(from: OSDID, message: PGMessage)> = []
+    /// False from the start of an event until `checkInvariants`.
+    private var isChecked = false
     private let components: PGContext<Host>
     let keeper: CopyKeeper<Host>, replicator: Replicator<Host>, scheduler: RequestScheduler<Host>
     private let reader: ObjectReader<Host>, replica: Replica<Host>
@@ -114,6 +116,7 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
 
     /// Handles a new map that does not change the interval.
     private func mapChanged() {
+        isChecked = false
         switch phase {
         case .gettingInfo, .blocked, .awaitingActing, .gettingAuthority, .gettingLogs: peerer.startPeering()
         case .waitingUpThru: peerer.activateAfterUpThru()
@@ -139,10 +142,11 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
     /// if the PG was split or merged during these epochs, so that this copy does not match the PG in the maps. Call
     /// this before `begin`.
     public func lose(_ epochs: ClosedRange<Epoch>, among osds: [OSDID]) -> Bool {
+        assert(!hasStarted)
         if info.historyLastEpochClean <= epochs.upperBound { status.intervals.lose(epochs, among: osds) }
         guard !info.isEmpty, epochs.contains(info.cutAt) else { return true }
-        let said = host.pgKeys(id, from: ObjectRange.groupKey, to: PGKeys.info, limit: 1)
-        return said.allSatisfy { $0.value == range.encoded }
+        let stored = host.pgKeys(id, from: ObjectRange.groupKey, to: PGKeys.info, limit: 1)
+        return stored.allSatisfy { $0.value == range.encoded }
     }
 
     /// The pool was deleted: removes the local PG now, or in `begin` if the OSD is still catching up on old maps.
@@ -155,6 +159,8 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
 
     /// A new interval begins: drops the state of the previous one; a primary begins to peer.
     func enterInterval() {
+        isChecked = false
+        assert(hasStarted)
         recoverer.cancelRecovery()
         scrubber.cancel()
         salvager.cancel()
@@ -178,6 +184,7 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
 
     /// Handles a client's request on the primary.
     public func request(_ request: OperationRequest, from client: SessionID) {
+        isChecked = false
         precondition(isPrimary, "group \(id): \(me) is not the primary of \(acting)")
         if case .administer(let command)? = request.steps.first { return executeAdminCommand(command, request, client) }
         scheduler.submit(request, from: client)
@@ -186,7 +193,8 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
     /// Handles a client's request with `isForReplica`. The OSD's map is at least as new as the client's.
     @discardableResult
     public func readAsReplica(_ request: OperationRequest, from client: SessionID) -> ReplicaReadStart {
-        replica.startRead(request, from: client)
+        isChecked = false
+        return replica.startRead(request, from: client)
     }
 
     /// Reports the client of each waiting request, and how many bytes the request carries.
@@ -195,7 +203,10 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
     }
 
     /// Call this after leases may have been granted or renewed.
-    public func leasesRenewed() { scheduler.leasesRenewed() }
+    public func leasesRenewed() {
+        isChecked = false
+        scheduler.leasesRenewed()
+    }
 
     /// Stops using the read leases, because the OSD is leaving.
     public func dropLease() { scheduler.dropLease() }
@@ -204,6 +215,7 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
 
     /// The oldest uncommitted transaction is durable.
     public func committed() {
+        isChecked = false
         switch keeper.takeOldestCommit() {
         case .write(let version, let writtenIn):
             guard writtenIn == interval else { break }
@@ -242,10 +254,14 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
     }
 
     /// A data read has ended.
-    public func readCompleted(_ number: UInt32, _ outcome: ReadOutcome) { reader.readCompleted(number, outcome) }
+    public func readCompleted(_ number: UInt32, _ outcome: ReadOutcome) {
+        isChecked = false
+        reader.readCompleted(number, outcome)
+    }
 
     /// Continues the work that waited for a load.
     public func loadCompleted(_ number: UInt32) {
+        isChecked = false
         switch reader.endLoad(number) {
         case .load(let request, let client)?: scheduler.restartRequest(request, client)
         case .changes(var execution)?: executor.continueWrite(&execution)
@@ -263,6 +279,7 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
     /// A message from another member. The OSD has made sure that its own map is at least as new as the sender's
     /// interval.
     public func received(_ message: PGMessage, from: OSDID) {
+        isChecked = false
         precondition(message.group == id, "message for group \(message.group) given to \(id)")
         guard message.interval == interval else { return }
         guard backlog.isEmpty, loadData(for: message) else { return backlog.append((from, message)) }
@@ -292,6 +309,7 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
     }
 
     private func handle(_ message: PGMessage, from: OSDID) {
+        assert(message.interval == interval)
         switch message.body {
         case .replicate(let entry, let operations, let trimTo):
             replica.applyReplicatedWrite(CollectionOfOne(entry), operations, trimTo: trimTo, from: from)
@@ -367,6 +385,7 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
     /// The session to a member was reset. Messages in flight in both directions are lost, so everything outstanding is
     /// resent. Members recognize duplicates.
     public func sessionReset(with osd: OSDID) {
+        isChecked = false
         switch phase {
         case .gettingInfo, .blocked, .awaitingActing, .gettingAuthority, .gettingLogs, .waitingUpThru:
             peerer.startPeering()
@@ -390,12 +409,16 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
 
     /// Handles an OSD's unsolicited report of whether it is full. A removal in another PG may have freed space. Without
     /// this report, a write here would have to be refused first to find that out.
-    public func handleFullness(from osd: OSDID, isFull: Bool) { replicator.handleFullness(from: osd, isFull: isFull) }
+    public func handleFullness(from osd: OSDID, isFull: Bool) {
+        isChecked = false
+        replicator.handleFullness(from: osd, isFull: isFull)
+    }
 
     // MARK: Time and reservations
 
     /// Call this every second or so: repeats messages that may have been lost.
     public func tick() {
+        isChecked = false
         if phase == .stray {
             info.lastBackfill == .nothing && info.lastUpdate == .zero ? keeper.startRemoval() : peerer.announceStray()
             keeper.removeKeysOfEmptyStray()
@@ -414,16 +437,21 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
     }
 
     /// Call this several times a second: service begins when older leases have ended.
-    public func leaseTick() { peerer.beginServiceIfLeasesExpired() }
+    public func leaseTick() {
+        isChecked = false
+        peerer.beginServiceIfLeasesExpired()
+    }
 
     /// Call this several times a second: expires watches, notifications and postponed writes.
     public func watchTick() {
+        isChecked = false
         executor.expirePostponedWrites()
         watches.tick()
     }
 
     /// The OSD grants this PG a reservation of this kind.
     public func reservationGranted(_ kind: ReservationKind) {
+        isChecked = false
         switch kind {
         case .scrubbing, .beingScrubbed: scrubber.scrubReservationGranted(kind)
         case .removing: keeper.continueRemoval()
@@ -434,6 +462,7 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
 
     /// Continues recovery when the OSD has a free recovery slot.
     public func recoveryMayResume() {
+        isChecked = false
         recoverer.continueRecovery()
         erasure?.recoveryMayResume()
         trimmer.continueTrimming()
@@ -441,12 +470,14 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
 
     /// Runs a scrub step when the OSD has time.
     public func scrubMayResume() {
+        isChecked = false
         counter.continueCountingObjects()
         scrubber.resume()
     }
 
     /// A pause is over.
     public func pauseEnded(_ number: UInt32) {
+        isChecked = false
         if let erasure, erasure.pauseEnded(number) { return }
         scrubber.endPause(number) ? scrubMayResume() : sender.endPause(number)
     }
@@ -458,5 +489,25 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
         copy.checkInvariants()
         precondition(
             phase != .active || (isPrimary && info.isComplete), "PG \(id) serves from an incomplete copy: \(info)")
+    }
+
+    /// Checks the invariants of all components, unless no event has come since. Simulations call this between events.
+    public func checkInvariants() {
+        guard !isChecked else { return }
+        isChecked = true
+        checkCopy()
+        assert(hasStarted || phase == .stray)
+        assert(!hasStarted || (phase == .stray) == !(acting.contains(me) || up.contains(me)))
+        assert(backlog.isEmpty || reader.hasPendingReads, "PG \(id): no load will continue the backlog")
+        keeper.checkInvariants()
+        peerer.checkInvariants()
+        scheduler.checkInvariants()
+        replicator.checkInvariants()
+        recoverer.checkInvariants()
+        backfiller.checkInvariants()
+        sender.checkInvariants()
+        resolver.checkInvariants()
+        scrubber.checkInvariants()
+        trimmer.checkInvariants()
     }
 }

@@ -156,6 +156,7 @@ final class PGCluster {
         case 99: Bool.random(using: &random) ? commitUpThru() : commitActing()
         default: handleReplies()
         }
+        checkInvariants()
         handleReplies()
     }
 
@@ -163,6 +164,11 @@ final class PGCluster {
     func goOn() {
         deliver()
         completeDisk()
+        checkInvariants()
+    }
+
+    private func checkInvariants() {
+        for host in hosts where host.isRunning { host.pgs.forEach { $0.checkInvariants() } }
     }
 
     private func deliver() {

@@ -39,7 +39,7 @@ struct DeadHostReports {
         }
         reported = now < suspendedUntil ? [:] : silent
         ticks += 1
-        // A lasting fault needs only enough reports to keep them from expiring.
+        // During a lasting fault, reports are repeated only so that they do not expire.
         let due = reported.filter { peers[$0.key]?.isReported == false || ticks.isMultiple(of: 3) }
         let withdrawn = before.filter { reported[$0.key] == nil }
         return withdrawn.merging(due) { $1 }.sorted { $0.key < $1.key }.map { osd, incarnation in

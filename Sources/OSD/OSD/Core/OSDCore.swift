@@ -473,6 +473,9 @@ public final class OSDCore<Environment: OSDEnvironment> {
     /// The number of hosted PGs, for tests.
     package var hostedCount: Int { hosted.all.count }
 
+    /// Checks the invariants of every PG. Call this only between events.
+    public func checkInvariants() { for pg in hosted.all { pg.checkInvariants() } }
+
     /// The state of each PG that this OSD leads or has a copy of, in one line each, for traces and failing tests.
     public var pgSummaries: [String] { hosted.all.filter { $0.isPrimary || !$0.info.isEmpty }.map(\.summary) }
 

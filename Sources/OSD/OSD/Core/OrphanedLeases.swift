@@ -11,7 +11,7 @@ struct OrphanedLeases {
     /// The epoch of the last replacement without proof, and when the leases of the replaced processes end.
     private var replaced: [OSDID: (epoch: Epoch, end: UInt64)] = [:]
 
-    /// Follows the record of an OSD. `leaseEnd` is when the leases that this OSD has granted to it end.
+    /// Applies a change in an OSD's record. `leaseEnd` is when the leases that this OSD has granted to it end.
     mutating func recordChange(of osd: OSDID, from old: OSDRecord, to new: OSDRecord, leaseEnd: UInt64) {
         if old.isUp, !new.isUp { endAtMarkDown[osd] = leaseEnd }
         guard new.isUp, !old.isUp, old.downAt != .none, new.incarnation != old.incarnation, !new.isRestarted else {

@@ -26,7 +26,7 @@ package final class ExitWitness {
         """
     /// `POSIX_SPAWN_SETSID`.
     private static let newSession: Int16 = 0x80
-    /// Later, the leases have ended anyway.
+    /// A later report is useless, because the leases have expired.
     private static let timeout: Duration = .seconds(2)
 
     /// Nil if the process cannot be started. `command` gets the arguments of `report`.

@@ -39,6 +39,7 @@ final class Peerer<Host: PGHost>: PGComponent<Host>, ChangesStatus, ChangesCopy,
 
     /// GetInfo: queries every OSD that may have a copy for its info.
     func startPeering() {
+        assert(isPrimary && others.isEmpty && recovery.inProgress.isEmpty)
         peering = Peering()
         guard keeper.commits.isEmpty else { return enter(.settling) }
         enter(.gettingInfo)
@@ -108,6 +109,8 @@ final class Peerer<Host: PGHost>: PGComponent<Host>, ChangesStatus, ChangesCopy,
     /// GetLog: at least one member of every interval that may have served must have answered, and every OSD that a lost
     /// interval names. Then the authoritative history is chosen, and the OSDs that serve it.
     private func chooseAuthorityAndActingSet() {
+        assert(phase == .gettingInfo && peering.awaiting.isEmpty)
+        assert(peering.infos[me] != nil)
         let infos = peering.infos
         status.intervals.forget(before: infos.values.map(\.historyLastEpochClean).max() ?? .none)
         let known = infos.values.map(\.historyLastEpochStarted).max() ?? .none
@@ -131,6 +134,7 @@ final class Peerer<Host: PGHost>: PGComponent<Host>, ChangesStatus, ChangesCopy,
     }
 
     private func beginGetLog(of authority: OSDID) {
+        assert(peering.infos[authority]?.isComplete == true)
         peering.authority = authority
         let same = (acting + targets).allSatisfy {
             peering.infos[$0]?.isComplete != true || matchesAuthority($0, authority)
@@ -172,6 +176,7 @@ final class Peerer<Host: PGHost>: PGComponent<Host>, ChangesStatus, ChangesCopy,
 
     /// GetMissing: members whose history does not end inside the authoritative one have to report where it diverged.
     private func requestMemberLogs(_ log: PGLog) {
+        assert(peering.authority != nil && peering.awaiting.isEmpty)
         peering.authorityLog = log
         enter(.gettingLogs)
         var asked = Set<OSDID>()
@@ -190,6 +195,7 @@ final class Peerer<Host: PGHost>: PGComponent<Host>, ChangesStatus, ChangesCopy,
     /// WaitUpThru: later intervals assume that there were no writes in an interval whose primary was never proven
     /// alive. So no write may happen before that proof.
     func activateAfterUpThru() {
+        assert(peering.awaiting.isEmpty)
         guard !mayServe || intervals.current.mayHaveServed else {
             host.occurred(.waitedUpThru)
             enter(.waitingUpThru)
@@ -203,6 +209,8 @@ final class Peerer<Host: PGHost>: PGComponent<Host>, ChangesStatus, ChangesCopy,
 
     /// Activate: sends every member the authoritative history and the list of objects it lacks.
     private func activateMembers() {
+        assert(!mayServe || intervals.current.mayHaveServed)
+        assert(peering.authority != nil)
         enter(.activating)
         let participants = acting + targets
         roster.removeAll()
@@ -298,6 +306,7 @@ final class Peerer<Host: PGHost>: PGComponent<Host>, ChangesStatus, ChangesCopy,
 
     /// Activates this member: one transaction stores the authoritative log, the missing set and the info.
     func activate(_ activation: Activation, primary: OSDID) {
+        assert(isPrimary == (primary == me))
         guard isValidActivation(activation) else { return }
         keeper.invalidateVersions(of: missing, beyond: activation.info.lastBackfill)
         var steps: [Transaction.Operation] = []
@@ -350,6 +359,7 @@ final class Peerer<Host: PGHost>: PGComponent<Host>, ChangesStatus, ChangesCopy,
 
     /// All members have stored this interval's activation.
     func recordLastEpochStarted() {
+        assert(!isPrimary || phase == .active)
         if let step = copy.recordLastEpochStarted(interval) { keeper.commit(Transaction([step])) }
     }
 
@@ -410,6 +420,7 @@ final class Peerer<Host: PGHost>: PGComponent<Host>, ChangesStatus, ChangesCopy,
 
     /// Chooses the acting set again, after some members have become complete, or so that another member leads.
     func rechooseActingSet(ledBy leader: OSDID? = nil) {
+        assert(isActivated)
         var infos = peering.infos.filter { osd, _ in host.isUp(osd) && !acting.contains(osd) && !up.contains(osd) }
         for member in members {
             var remote = info
@@ -428,6 +439,7 @@ final class Peerer<Host: PGHost>: PGComponent<Host>, ChangesStatus, ChangesCopy,
 
     /// Asks the monitors for another acting set, which begins a new interval.
     private func requestActingChange(for osds: [OSDID]) {
+        assert(isPrimary && !osds.isEmpty && Set(osds).count == osds.count)
         host.occurred(.actingRequested)
         host.requestActing(osds == up ? [] : osds, for: id)
     }
@@ -458,6 +470,8 @@ final class Peerer<Host: PGHost>: PGComponent<Host>, ChangesStatus, ChangesCopy,
 
     /// Marks the PG clean: every copy is complete and on the right OSD, so nothing from older intervals is needed.
     func becomeClean() {
+        assert(recoverer.isClean && missing.isEmpty)
+        assert(members.allSatisfy { $0.isComplete && $0.missing.isEmpty })
         recordLastEpochClean()
         if isPausedForMerge { host.reportSoon() }
         for osd in others { send(.clean(interval), to: osd) }
@@ -475,6 +489,7 @@ final class Peerer<Host: PGHost>: PGComponent<Host>, ChangesStatus, ChangesCopy,
     /// Handles a stray's notify. The stray is removed once the PG is clean; until then it may have objects that others
     /// lack.
     private func strayAppeared(_ osd: OSDID) {
+        assert(isActivated && !acting.contains(osd))
         guard peering.infos[osd]?.isEmpty == false, host.isUp(osd) else { return }
         if recoverer.isClean {
             host.occurred(.strayRemoved)
@@ -493,5 +508,24 @@ final class Peerer<Host: PGHost>: PGComponent<Host>, ChangesStatus, ChangesCopy,
         // and include the leases.
         guard keeper.commits.isEmpty else { return }
         send(.info(info, leases: grantedLeases(before: primary)), to: primary)
+    }
+
+    func checkInvariants() {
+        assert(deferred.isEmpty || !keeper.commits.isEmpty, "PG \(id): no commit will resume the deferred queries")
+        switch phase {
+        case .stray, .replica: assert(peering.infos.isEmpty && peering.awaiting.isEmpty && members.isEmpty)
+        case .settling: assert(isPrimary && !keeper.commits.isEmpty)
+        case .gettingInfo, .gettingLogs, .activating: assert(isPrimary && !peering.awaiting.isEmpty)
+        case .gettingAuthority(let osd): assert(isPrimary && osd != me && peering.awaiting == [osd])
+        case .blocked, .awaitingActing, .waitingUpThru: assert(isPrimary && peering.awaiting.isEmpty)
+        case .peered, .leasing, .active:
+            assert(isPrimary && peering.awaiting.isEmpty && peering.logs.isEmpty && !peering.mustRechooseActingSet)
+            assert(serves == (phase != .peered))
+            assert(phase == .peered || intervals.current.mayHaveServed && info.lastEpochStarted == interval)
+            assert(phase != .active || info.historyLastEpochStarted >= interval)
+            assert(members.count >= acting.count && acting.indices.allSatisfy { members[$0].osd == acting[$0] })
+        }
+        assert(others.count == (isActivated ? members.count - 1 : 0))
+        assert(peering.mightHaveUnfound.isEmpty == peering.searching.isEmpty)
     }
 }

@@ -24,7 +24,7 @@ struct Backfill {
     fileprivate(set) var boundary: ObjectID?
     /// True when the only remaining step is for the member to record that its copy is complete.
     fileprivate(set) var isEnding = false
-    /// Objects of the window that still have to be pushed, including unfound ones.
+    /// Objects of the window that still have to be pushed, including unfound ones. Empty unless it is open.
     fileprivate(set) var pending: Set<ObjectID> = []
     /// The versions that the target reported for pending objects, until they are pushed.
     fileprivate(set) var reportedVersions: [ObjectID: Version] = [:]
@@ -49,7 +49,7 @@ struct Backfill {
 /// The members that the primary backfills, one at a time.
 struct Backfills {
     private(set) var current: Backfill?
-    /// Members that still have to be backfilled.
+    /// Members that still have to be backfilled, without the current one.
     private(set) var targets: [OSDID] = []
     /// How many of the first targets may be tried now. The others were recently too full.
     private var eligibleTargetCount = 0
@@ -91,6 +91,7 @@ struct Backfills {
     /// Starts with the next target, whose copy is valid up to the cursor. The first step waits for the local
     /// reservation.
     mutating func begin(after cursor: ObjectID?) {
+        assert(current == nil && eligibleTargetCount > 0)
         eligibleTargetCount -= 1
         current = Backfill(target: targets.removeFirst(), cursor: cursor)
     }
@@ -98,6 +99,7 @@ struct Backfills {
     /// Puts the current target back at the front of the queue. Its backfill waited for a reservation, but is not
     /// allowed to begin now.
     mutating func requeueCurrent() {
+        assert(current?.stage == .waitingHere)
         guard let target = current?.target else { return }
         current = nil
         targets.insert(target, at: 0)
@@ -109,6 +111,7 @@ struct Backfills {
 
     /// Starts the backfill, once the target has granted its reservation.
     mutating func run() {
+        assert(current?.stage == .waitingThere)
         guard let target = current?.target else { return }
         full.remove(target)
         current?.stage = .running
@@ -116,6 +119,7 @@ struct Backfills {
 
     /// Begins to prune a full target. False if that was done recently, or if nothing was written since.
     mutating func beginPruning(at version: Version, now: UInt64) -> Bool {
+        assert(current?.stage == .waitingThere)
         guard let backfill = current else { return false }
         if let last = prunings[backfill.target], last.version == version || now < last.notBefore { return false }
         prunings[backfill.target] = (version, now + Self.pruningPause)
@@ -142,6 +146,7 @@ struct Backfills {
     /// Pauses because the target has run out of space. Its reservation is requested again, and then the window is
     /// compared again.
     mutating func pause() {
+        assert(current?.stage == .running)
         guard let paused = current else { return }
         current = Backfill(target: paused.target, stage: .waitingThere, cursor: paused.cursor)
     }
@@ -156,12 +161,14 @@ struct Backfills {
 
     /// Opens the window up to `boundary`, or to the end of the PG if that is nil.
     mutating func openWindow(through boundary: ObjectID?) {
+        assert(current?.stage == .running && current?.isOpen == false)
         current?.boundary = boundary
         current?.isOpen = true
     }
 
     /// Records that the copies of an object in the window differ.
     mutating func recordDifference(in object: ObjectID, had version: Version?) {
+        assert(current?.isOpen == true)
         current?.pending.insert(object)
         current?.reportedVersions[object] = version
     }
@@ -188,6 +195,7 @@ struct Backfills {
     /// The window is done. After the last one, it stays open until the member has stored that its copy is complete, so
     /// that the member applies all new writes, too.
     mutating func closeWindow() {
+        assert(current?.stage == .running && current?.isOpen == true)
         current?.pending.removeAll()
         current?.reportedVersions.removeAll()
         if let boundary = current?.boundary {
@@ -196,5 +204,12 @@ struct Backfills {
         } else {
             current?.stage = .storing
         }
+    }
+
+    func checkInvariants() {
+        assert((0...targets.count).contains(eligibleTargetCount))
+        guard let current else { return }
+        assert(!targets.contains(current.target))
+        assert(current.isOpen ? current.stage == .running || current.stage == .storing : current.pending.isEmpty)
     }
 }

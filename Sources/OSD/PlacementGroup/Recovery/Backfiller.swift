@@ -34,6 +34,7 @@ final class Backfiller<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesPee
     }
 
     func beginBackfill(of target: OSDID) {
+        assert(members[target]?.isComplete == false)
         precondition(target != me, "group \(id): \(target) would backfill itself")
         var cursor: ObjectID?
         if case .upTo(let object)? = members[target]?.position { cursor = object }
@@ -198,12 +199,12 @@ final class Backfiller<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesPee
             let within = list.filter { entry in boundary.map { entry.object <= $0 } ?? true }
             return Dictionary(within.map { ($0.object, $0.version) }, uniquingKeysWith: { $1 })
         }
-        let (right, old) = (window(local), window(remote))
+        let (current, old) = (window(local), window(remote))
         // If this copy lacks an object, its version on disk is wrong, so a member with the same version may be wrong
         // too.
         let lacked = missing.keys.filter { backfills.current?.isInWindow($0) == true }
-        for object in Set(right.keys).union(old.keys).union(lacked).sorted()
-        where right[object] != old[object] || right[object] == .zero || missing[object] != nil {
+        for object in Set(current.keys).union(old.keys).union(lacked).sorted()
+        where current[object] != old[object] || current[object] == .zero || missing[object] != nil {
             backfills.recordDifference(in: object, had: old[object])
             // Another member may be too full for the object, but this one may have space.
             recoverer.retry(object)
@@ -265,5 +266,11 @@ final class Backfiller<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesPee
         let isWhole = backfills.targets.isEmpty && recovery.missing.isEmpty
         if phase == .peered || backfills.areAllFull && !isWhole { peerer.rechooseActingSet() }
         recoverer.continueRecovery()
+    }
+
+    func checkInvariants() {
+        backfills.checkInvariants()
+        let queued = backfills.targets.count + (backfills.current == nil ? 0 : 1)
+        assert(queued == (isActivated ? members.count { !$0.isComplete } : 0))
     }
 }

@@ -71,6 +71,7 @@ struct OutgoingPush {
 
     /// Locks the object at this version.
     mutating func lock(at version: Version) {
+        assert(!isLocked)
         isLocked = true
         self.version = version
     }
@@ -82,6 +83,7 @@ struct OutgoingPush {
 
     /// Records that a chunk other than the last was sent.
     mutating func recordPartSent(now: UInt64) {
+        assert(checked == nil)
         isFirst = false
         sentAt = now
         stage = .awaitingConfirmation

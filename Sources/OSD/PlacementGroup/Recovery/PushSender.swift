@@ -32,7 +32,7 @@ private enum PausedWork {
 final class PushSender<Host: PGHost>: PGComponent<Host>, UsesPeerer, UsesScheduler, UsesReader, ReadsRecovery,
     UsesRecoverer, ReadsBackfills, UsesBackfiller, ReadsDamage
 {
-    /// On the primary, each push belongs to an object in recovery. On other OSDs, each is locked from its start.
+    /// The primary pushes only once it is activated. On other OSDs, each push is locked from its start.
     private var pushes: [PushKey: OutgoingPush] = [:]
     /// Paused work, by the pause number passed to the host.
     private var paused: [UInt32: PausedWork] = [:]
@@ -148,6 +148,7 @@ final class PushSender<Host: PGHost>: PGComponent<Host>, UsesPeerer, UsesSchedul
     /// `isOnlyCopy`, all data is checked for readability before any is sent. Otherwise a failed push could destroy the
     /// target's older version, which may be the last readable copy.
     func startPush(of object: ObjectID, at need: Version?, isOnlyCopy: Bool, options: PushOptions?, to target: OSDID) {
+        assert(target != me && isPrimary == (need == nil))
         let version = store.version(of: object)
         if let need, need != version || missing[object] != nil {
             return send(.cannotPush(object, need: need), to: target)
@@ -199,6 +200,7 @@ final class PushSender<Host: PGHost>: PGComponent<Host>, UsesPeerer, UsesSchedul
 
     /// The push continues when the writes in progress on its object have finished.
     private func suspendPushForWrites(_ key: PushKey, _ push: OutgoingPush) {
+        assert(scheduler.isBeingWritten(key.object))
         var push = push
         push.markAwaitingWrites()
         pushes[key] = push
@@ -214,6 +216,7 @@ final class PushSender<Host: PGHost>: PGComponent<Host>, UsesPeerer, UsesSchedul
     /// Once the writes in progress have finished, blocks writes to the object until the member has it. False when the
     /// object does not exist here, or the push has to wait.
     private func tryLockForPush(_ key: PushKey, _ push: inout OutgoingPush) -> Bool {
+        assert(isPrimary && !push.isLocked)
         recoverer.lock(key.object)
         if scheduler.isBeingWritten(key.object) {
             suspendPushForWrites(key, push)
@@ -360,4 +363,6 @@ final class PushSender<Host: PGHost>: PGComponent<Host>, UsesPeerer, UsesSchedul
             if recovery.inProgress[object]?.source == osd { requestPart(of: object, from: osd) }
         }
     }
+
+    func checkInvariants() { assert(isPrimary ? isActivated || pushes.isEmpty : pushes.values.allSatisfy(\.isLocked)) }
 }

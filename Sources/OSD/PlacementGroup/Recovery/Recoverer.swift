@@ -8,7 +8,7 @@ final class Recoverer<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesKeep
     UsesPeerer, UsesScheduler, UsesReplicator, ReadsBackfills, UsesBackfiller, UsesResolver, UsesSender, ReadsDamage,
     UsesScrubber, UsesSalvager, UsesErasure
 {
-    /// Idle unless the PG is activated. While it is idle in an activated PG, every member has every object.
+    /// Only an activated PG has objects in progress. If it is activated and not working, every member has every object.
     private(set) var recovery = Recovery()
 
     // MARK: Queries
@@ -68,6 +68,7 @@ final class Recoverer<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesKeep
     // MARK: What comes next
 
     func startRecovery() {
+        assert(isActivated && recovery.inProgress.isEmpty)
         var missingItems = Set(missing.keys)
         for member in members where member.osd != me { missingItems.formUnion(member.missing.keys) }
         recovery = Recovery(of: missingItems)
@@ -202,6 +203,7 @@ final class Recoverer<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesKeep
 
     /// Ends recovery, once no member lacks anything.
     private func finishRecovery() {
+        assert(missing.isEmpty && members.allSatisfy { $0.isComplete && $0.missing.isEmpty })
         precondition(members.allSatisfy { $0.withheld == nil }, "PG \(id) withholds writes from \(members)")
         recovery.finish()
         sender.forgetMissedChanges()
@@ -226,6 +228,7 @@ final class Recoverer<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesKeep
     /// A member did not get the data of a write, so the object has to be sent to it: by recovery, or with the window of
     /// its backfill.
     func markMissing(_ entry: LogEntry, by index: Int) {
+        assert(recovery.isWorking && members[index].osd != me && entry.kind != .error)
         let object = entry.object
         recovery.recordChange(object)
         let isBackfillDone = backfills.current(of: members[index].osd, at: .storing) != nil
@@ -245,20 +248,21 @@ final class Recoverer<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesKeep
 
     /// Marks the object missing on these members. Recovery restores it from other members, but not from `bad`.
     func replaceCopies(_ osds: [OSDID], of object: ObjectID, need: Version, bad: Set<OSDID>, afterDeepScrub: Bool) {
-        var isMissingOnAnyMember = false
+        assert(isPrimary)
+        var needsRecovery = false
         for osd in osds {
             if osd == me {
-                isMissingOnAnyMember = keeper.markOwnCopyCorrupt(object, need: need) || isMissingOnAnyMember
+                needsRecovery = keeper.markOwnCopyCorrupt(object, need: need) || needsRecovery
             } else if let index = members.index(of: osd) {
                 let missingItem = MissingObject(object: object, need: need, have: .zero)
                 roster[index].markMissing(missingItem)
                 if need != .zero { send(.scrub(.spoiled(missingItem)), to: osd) }
-                isMissingOnAnyMember = true
+                needsRecovery = true
             }
         }
         host.occurred(.copyReplaced)
         if osds.contains(me), missing[object] == nil { scrubber.copyReplaced(object, on: me) }
-        guard isMissingOnAnyMember else { return }
+        guard needsRecovery else { return }
         scrubber.beginRepair(of: object)
         let isIdle = !recovery.isWorking
         recovery.enqueueRepair(object, bad: bad, afterDeepScrub: afterDeepScrub)
@@ -289,6 +293,7 @@ final class Recoverer<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesKeep
 
     /// Pulls an object that this member lacks, or pushes it to the members that lack it.
     private func recover(_ object: ObjectID, isCounted: Bool) {
+        assert(isActivated && recovery.isWorking && recovery.inProgress[object] == nil)
         recovery.markStarted(object)
         if missing[object] != nil, scheduler.isBeingWritten(object) {
             if recovery.delayForWrites(object, isCounted: isCounted) { host.endRecovery() }
@@ -330,6 +335,7 @@ final class Recoverer<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesKeep
 
     /// Pushes this member's version of an object.
     private func pushOwnCopy(_ object: ObjectID, to osd: OSDID) {
+        assert(osd != me && members.contains(osd))
         let hasOlder =
             (members[osd]?.missing[object]?.have ?? .zero) != .zero
             || backfills.current?.target == osd && (backfills.current?.reportedVersions[object] ?? .zero) != .zero
@@ -537,6 +543,7 @@ final class Recoverer<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesKeep
     }
 
     private func deferForSpace(_ object: ObjectID, without osd: OSDID) {
+        assert(recovery.isWorking)
         host.occurred(.recoveryTooFull)
         recovery.deferForSpace(object, without: osd)
     }
@@ -555,5 +562,14 @@ final class Recoverer<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesKeep
         if let backfill = backfills.current {
             recovery.retryFullMembers(for: backfill.pending, on: backfill.target, from: me)
         }
+    }
+
+    func checkInvariants() {
+        recovery.checkInvariants()
+        assert(isPrimary || !recovery.isWorking)
+        assert(isActivated || recovery.inProgress.isEmpty)
+        guard isActivated, !recovery.isWorking else { return }
+        assert(missing.isEmpty && backfills.current == nil && backfills.targets.isEmpty)
+        assert(members.allSatisfy { $0.isComplete && $0.missing.isEmpty && $0.withheld == nil })
     }
 }

@@ -9,19 +9,20 @@ import Wire
 /// Only this type changes this state. It has no side effects: `Recoverer` asks what comes next, and reports what has
 /// happened.
 struct Recovery {
-    /// False when every member has everything.
+    /// False when every member has everything. No object is then missing, in progress, or waiting for writes or space.
     private(set) var isWorking = false
     /// Objects that some member lacks according to its log.
     private(set) var missing: Set<ObjectID> = []
     /// Objects to recover, in order; those that are done already are skipped.
     private var queue = RecoveryQueue()
-    /// True while the loop that starts objects is running.
+    /// True while the loop that starts objects is running; false between events.
     private var isStarting = false
+    /// Each of these objects is either being pulled, or being pushed to at least one member.
     private(set) var inProgress: [ObjectID: ObjectRecovery] = [:]
     /// Objects whose recovery waits for writes in progress. The value is true if the object holds one of the OSD's
-    /// recovery slots.
+    /// recovery slots. None of them is in progress.
     private var delayed: [ObjectID: Bool] = [:]
-    /// Objects whose push waits for writes in progress before its first or last chunk.
+    /// Objects whose push waits for writes in progress before its first or last chunk. All are in progress.
     private var locking: Set<ObjectID> = []
     private(set) var unfound = UnfoundObjects()
     /// For each object, the members that have no space for it at present. This member may be one of them.
@@ -166,6 +167,7 @@ struct Recovery {
 
     /// Ends recovery, once no member lacks anything.
     mutating func finish() {
+        assert(missing.isEmpty && inProgress.isEmpty && delayed.isEmpty)
         isWorking = false
         noSpace.removeAll()
     }
@@ -224,6 +226,7 @@ struct Recovery {
 
     /// This member's copy of an unfound object is all that is left of it, and no other member lacks it.
     mutating func acceptOwnCopy(of object: ObjectID) {
+        assert(inProgress[object] == nil)
         missing.remove(object)
         markFound(object)
     }
@@ -238,6 +241,7 @@ struct Recovery {
 
     /// Records a pull of the object from another OSD.
     mutating func recordPull(_ object: ObjectID, from source: OSDID, isCounted: Bool, now: UInt64) {
+        assert(inProgress[object] == nil)
         var work = ObjectRecovery(isCounted: isCounted)
         (work.source, work.partRequestedAt) = (source, now)
         inProgress[object] = work
@@ -245,6 +249,7 @@ struct Recovery {
 
     /// Records pushes of the object to members.
     mutating func recordPushes(_ object: ObjectID, to members: Set<OSDID>, isCounted: Bool) {
+        assert(inProgress[object] == nil)
         var work = ObjectRecovery(isCounted: isCounted)
         work.pushing = members
         inProgress[object] = work
@@ -373,5 +378,13 @@ struct Recovery {
     mutating func markSpaceAvailable(on osd: OSDID) {
         guard fullMembers.remove(osd) != nil else { return }
         for object in noSpace.filter({ $0.value.contains(osd) }).keys.sorted() { retry(object) }
+    }
+
+    func checkInvariants() {
+        assert(!isStarting)
+        guard isWorking else { return assert(missing.isEmpty && inProgress.isEmpty && !awaitsWrites && !lacksSpace) }
+        unfound.checkInvariants()
+        assert(inProgress.allSatisfy { delayed[$0] == nil && ($1.source == nil) == !$1.pushing.isEmpty })
+        assert(locking.allSatisfy { inProgress[$0] != nil })
     }
 }

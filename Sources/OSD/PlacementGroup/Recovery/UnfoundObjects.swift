@@ -10,7 +10,7 @@ struct UnfoundObjects {
     private(set) var all: Set<ObjectID> = []
     /// The unfound objects that are being searched for again.
     private var searching: Set<ObjectID> = []
-    /// When each object was last searched for, in milliseconds.
+    /// When each object of `all` was last searched for, in milliseconds.
     private var lastSearchTimes: [ObjectID: UInt64] = [:]
     /// The object of the last periodic probe: a search that is repeated although nothing has changed.
     private var probe: ObjectID?
@@ -83,4 +83,6 @@ struct UnfoundObjects {
 
     /// Allows all OSDs to be queried again.
     mutating func clearQueried() { queried.removeAll() }
+
+    func checkInvariants() { assert(lastSearchTimes.count == all.count && searching.isSubset(of: all)) }
 }

@@ -218,6 +218,7 @@ final class UnfoundResolver<Host: PGHost>: PGComponent<Host>, ChangesCopy, Chang
 
     /// Gives up lost versions of one object, clones first.
     private func markLost(_ lost: [ObjectID], of head: ObjectID) {
+        assert(lost.allSatisfy { $0.head == head })
         guard let before = resolution?.counts, let decision = resolution?.decision else { return }
         let versions = lost.prefix(UnfoundLimits.batchSize - Int(before.removed + before.reverted))
         var counts = UnfoundCounts(left: UInt32(lost.count - versions.count))
@@ -315,6 +316,7 @@ final class UnfoundResolver<Host: PGHost>: PGComponent<Host>, ChangesCopy, Chang
     /// Logs a new version that every member records as missing. Once all have committed the entry, the local object
     /// is stamped with the new version.
     private func beginRestoration(_ object: ObjectID, applying salvage: [Transaction.Operation]? = nil) {
+        assert(resolution != nil)
         let version = submitEntry(.modify, object)
         resolution?.restorations[version] = (object, salvage)
     }
@@ -432,4 +434,6 @@ final class UnfoundResolver<Host: PGHost>: PGComponent<Host>, ChangesCopy, Chang
         removeClonesFromSnapSet([clone.snap], of: clone.head)
         submitEntry(.delete, clone, snapIndex.removal(of: clone) + [.remove(clone)])
     }
+
+    func checkInvariants() { assert(resolution.map { !$0.ordered.isEmpty && !replicator.writes.isEmpty } ?? true) }
 }

@@ -19,7 +19,7 @@ struct ObjectQueue {
         var writes = ObjectSpans()
         /// The number of requests that hold the object while they wait for the disk. Nothing else may begin meanwhile.
         var holds = 0
-        /// True while a waiting request is being started.
+        /// True while a waiting request is being started; false between events.
         var isWaking = false
         var waiting: Deque<Waiting> = []
         var isWritten: Bool { holds > 0 || !writes.isEmpty }
@@ -59,6 +59,7 @@ struct ObjectQueue {
         }
     }
 
+    /// The objects that are in use or have waiting requests; no idle ones.
     private var activities: [ObjectID: Activity] = [:]
     /// Requests that arrived before the PG served, or while too many writes were in progress.
     private(set) var early: Deque<Waiting> = []
@@ -76,6 +77,8 @@ struct ObjectQueue {
 
     /// True while the object has no work in progress and no waiting requests.
     func isIdle(_ object: ObjectID) -> Bool { activities[object] == nil }
+
+    var hasBusyObjects: Bool { !activities.isEmpty }
 
     /// True while the object is being written.
     func isBeingWritten(_ object: ObjectID) -> Bool { activities[object]?.isWritten ?? false }
@@ -137,6 +140,7 @@ struct ObjectQueue {
 
     /// Puts a request that had begun back at the front of the queue.
     mutating func requeueAtFront(_ request: OperationRequest, _ client: SessionID) {
+        assert(activities[request.object] != nil)
         activities[request.object]?.waiting.prepend((request, client))
     }
 
@@ -182,5 +186,10 @@ struct ObjectQueue {
         guard let activity = activities[object] else { return nil }
         if activity.isIdle { activities[object] = nil }
         return activity.waiting.first?.request
+    }
+
+    func checkInvariants() {
+        assert(early.count <= PGLimits.waitingRequests)
+        assert(activities.values.allSatisfy { !$0.isIdle && !$0.isWaking })
     }
 }

@@ -153,6 +153,7 @@ final class ObjectReader<Host: PGHost>: PGComponent<Host>, UsesScheduler, UsesEx
 
     /// Continues a reading request at `step`; it then ends, or waits for data.
     func executeRead(_ request: OperationRequest, _ client: SessionID, outputs: [Bytes], step: Int) {
+        assert(!request.isWrite && scheduler.requests.isInUse(request.object))
         guard step < request.steps.count else { return scheduler.finishRead(request, client, outputs: outputs) }
         var draft = store.makeDraft(of: request)
         if case .read(let offset, let length) = request.steps[step], request.dialect?.optionalRange(of: step) == nil {
@@ -197,6 +198,7 @@ final class ObjectReader<Host: PGHost>: PGComponent<Host>, UsesScheduler, UsesEx
 
     /// Reads stored data for a step, which then runs again.
     func fetchStepData(offset: UInt64, length: UInt64, for execution: Execution) {
+        assert(scheduler.requests.isInUse(execution.request.object))
         let pending = PendingRead(purpose: .execution(execution, offset: offset, length: length))
         readData(of: execution.draft.object, offset: offset, length: Int(length), number: registerRead(pending))
     }

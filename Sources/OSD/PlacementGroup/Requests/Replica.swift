@@ -105,6 +105,7 @@ final class Replica<Host: PGHost>: PGComponent<Host>, ChangesCopy, UsesExecutor,
 
     /// Tells the primary that this replica has no space for a write. False if the primary may not understand that.
     private func refuseWrite(_ version: Version, from primary: OSDID) -> Bool {
+        assert(!isPrimary && version > lastUpdate)
         guard host.flags.level.supports(.writeRefusals) else { return false }
         send(.writeRefused(version), to: primary)
         return true

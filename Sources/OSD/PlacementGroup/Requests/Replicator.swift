@@ -69,6 +69,8 @@ final class Replicator<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesSch
         for request: OperationRequest, from client: SessionID, object: ObjectID? = nil,
         after earlier: [LogEntry] = []
     ) {
+        assert(phase == .active)
+        assert(errno == 0 || kind == .error && operations.isEmpty)
         precondition(!isPausedForMerge, "group \(id) writes although it is about to be merged")
         guard reader.loadOrRestart(.operations(operations), for: request, client) else { return }
         var operations = operations
@@ -124,6 +126,7 @@ final class Replicator<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesSch
             }
         }
         if let layouts { erasure?.layoutsChanged(from: layouts, by: operations) }
+        assert(lastUpdate >= version)
     }
 
     /// Logs a request that changes nothing, so that a resend gets the same result.
@@ -136,6 +139,8 @@ final class Replicator<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesSch
     /// Like `logAndReplicate`, for a write that every member can apply.
     @inline(__always)
     func replicate(_ write: FlatWrite, for request: OperationRequest, from client: SessionID) {
+        assert(phase == .active && !isPausedForMerge && !recovery.isWorking)
+        assert(write.entry.version == nextVersion() && write.entry.object == request.object)
         let message = PGMessage(group: id, interval: interval, body: .flatWrite(write))
         let (version, span) = (write.entry.version, request.span)
         writes.append(
@@ -233,6 +238,7 @@ final class Replicator<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesSch
     /// such entries only after the other members have the data on disk, and later writes wait behind them. Its log may
     /// become authoritative in the next interval, so it must never refer to data that is on no disk.
     private func replicateDuringRecovery(_ message: PGMessage, _ entries: [LogEntry]) {
+        assert(writes.last?.version == entries.last?.version)
         sender.recordWrite(by: message.body.operations, entries)
         let last = writes.count - 1
         var whole: [OSDID] = []
@@ -262,6 +268,7 @@ final class Replicator<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesSch
 
     /// Sends the writes that were withheld from members until others have the data.
     private func sendWithheldWrites() {
+        assert(recovery.isWorking)
         for index in members.indices {
             guard let first = members[index].withheld else { continue }
             let osd = members[index].osd
@@ -372,6 +379,7 @@ final class Replicator<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesSch
 
     /// A member has committed everything up to `version`; requests that all members have committed are answered.
     func memberCommitted(_ osd: OSDID, _ version: Version, isFull: Bool) {
+        assert(phase == .active)
         guard let index = members.index(of: osd) else { return }
         recordFullness(of: index, isFull: isFull)
         // A version that was never ordered cannot have been committed, so such a message is ignored.
@@ -392,6 +400,7 @@ final class Replicator<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesSch
         // Peek at the version and then remove the write, to avoid a copy.
         while let version = writes.first?.version, version <= everywhere {
             let write = writes.removeFirst()
+            assert(members.allSatisfy { $0.committed >= write.version })
             if write.request != .none {
                 var reply = OperationReply(
                     number: write.request.number, outcome: .done(errno: write.errno), version: write.version,
@@ -466,6 +475,15 @@ final class Replicator<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesSch
         }
         let waitingFor = members.filter { $0.committed < first.version }.map(\.osd)
         return (writes.prefix { $0.version <= last.through }.count, now - oldest.at, waitingFor)
+    }
+
+    func checkInvariants() {
+        assert(phase == .active || writes.isEmpty && heldReplies.isEmpty)
+        guard isActivated else { return }
+        assert(members.allSatisfy { $0.committed <= lastUpdate && ($0.osd != me || $0.missing.isEmpty) })
+        guard let first = writes.first, let last = writes.last else { return assert(leastCommitted == lastUpdate) }
+        assert(first.version > leastCommitted && first.version.epoch == interval && last.version == lastUpdate)
+        assert(scheduler.requests.isBeingWritten(first.object) && scheduler.requests.isBeingWritten(last.object))
     }
 }
 

@@ -52,6 +52,7 @@ final class RequestScheduler<Host: PGHost>: PGComponent<Host>, UsesWatches, Read
 
     /// Admits requests that waited for the number of writes in progress to drop.
     func admitThrottledRequests() {
+        assert(isPrimary)
         while replicator.writes.count < PGLimits.writesInFlight / 2, phase == .active, !isPausedForMerge,
             let (request, client) = requests.takeEarlyRequest()
         {
@@ -62,6 +63,7 @@ final class RequestScheduler<Host: PGHost>: PGComponent<Host>, UsesWatches, Read
 
     /// Begins a request, or queues it at its object.
     private func admit(_ request: OperationRequest, _ client: SessionID) {
+        assert(phase == .active && !isPausedForMerge)
         if isFenced(request) { return sendReply(request, client, errno: Errno.blocklisted) }
         guard range.contains(request.object) else { return sendReply(request, client, errno: Errno.invalid) }
         switch request.steps.first {
@@ -112,6 +114,8 @@ final class RequestScheduler<Host: PGHost>: PGComponent<Host>, UsesWatches, Read
     }
 
     private func perform(_ request: OperationRequest, _ client: SessionID) {
+        assert(phase == .active && range.contains(request.object))
+        assert(!requests.isHeld(request.object))
         guard !executor.tryFlatWrite(request, client), loadIfNeeded(for: request, client) else { return }
         if request.isWrite {
             // Both the request and its resend may have waited here.
@@ -216,6 +220,7 @@ final class RequestScheduler<Host: PGHost>: PGComponent<Host>, UsesWatches, Read
     }
 
     func finishRead(_ request: OperationRequest, _ client: SessionID, errno: Int32 = 0, outputs: [Bytes]) {
+        assert(!request.isWrite)
         sendReply(request, client, errno: errno, outputs: outputs)
         endRead(request)
     }
@@ -290,6 +295,7 @@ final class RequestScheduler<Host: PGHost>: PGComponent<Host>, UsesWatches, Read
 
     /// Restarts a held request, ahead of all others that wait for its object.
     func restartRequest(_ request: OperationRequest, _ client: SessionID) {
+        assert(requests.isHeld(request.object))
         requests.requeueAtFront(request, client)
         releaseHold(request.object)
     }
@@ -404,6 +410,14 @@ final class RequestScheduler<Host: PGHost>: PGComponent<Host>, UsesWatches, Read
         guard recoverer.isMissingOnAnyMember(clone) else { return false }
         return missing[clone] != nil || backfills.isPending(clone)
             || members.contains { $0.isMissing(clone) && replicator.canReceiveData($0, of: clone.head) }
+    }
+
+    func checkInvariants() {
+        requests.checkInvariants()
+        assert(phase == .active || !requests.hasBusyObjects)
+        assert(isPrimary || requests.early.isEmpty)
+        // Otherwise nothing would ever admit them.
+        assert(requests.early.isEmpty || phase != .active || isPausedForMerge || !replicator.writes.isEmpty)
     }
 }
 

@@ -44,6 +44,7 @@ final class StepExecutor<Host: PGHost>: PGComponent<Host>, UsesCounter, UsesSche
         }
         guard let write = prepareFlatWrite(of: data, at: offset, size: size, for: request) else { return false }
         replicator.replicate(write, for: request, from: client)
+        assert(lastUpdate == write.entry.version)
         return true
     }
 
@@ -100,6 +101,7 @@ final class StepExecutor<Host: PGHost>: PGComponent<Host>, UsesCounter, UsesSche
     // MARK: Drafts
 
     func executeWrite(_ request: OperationRequest, _ client: SessionID) {
+        assert(request.isWrite && missing[request.object] == nil)
         guard request.metadataSize <= OperationLimits.metadataSize else {
             scheduler.sendReply(request, client, errno: Errno.tooLarge)
             return scheduler.wakeAfterNoOpWrite(request.object)
@@ -124,6 +126,7 @@ final class StepExecutor<Host: PGHost>: PGComponent<Host>, UsesCounter, UsesSche
 
     /// Continues a held request when the data that its step reads is available.
     func continueWrite(_ execution: inout Execution) {
+        assert(scheduler.requests.isHeld(execution.request.object))
         let (request, client) = (execution.request, execution.client)
         if scheduler.mayBlock, scheduler.isBlocked(request) {
             // Restart if a member must first recover the object, or the object is being scrubbed.
@@ -141,6 +144,7 @@ final class StepExecutor<Host: PGHost>: PGComponent<Host>, UsesCounter, UsesSche
     }
 
     private func resolvePrerequisite(_ need: DraftNeed, for execution: Execution) {
+        assert(scheduler.requests.isHeld(execution.request.object))
         switch need {
         case .read(let offset, let length): reader.fetchStepData(offset: offset, length: length, for: execution)
         case .base(let plan, let data): erasure?.storeBaseAndResumeWrite(plan, data: data, for: execution)

@@ -11,8 +11,9 @@ struct Scrub {
     private(set) var ordered: Kind?
     /// The scrub in progress. It is kept when it is interrupted, and then continues where it was.
     private(set) var pass: Pass?
+    /// `idle` unless the PG is active and needs no recovery.
     private(set) var stage = Stage.idle
-    /// The window of the scrub under way.
+    /// The window of the scrub under way. Nil unless the stage is `comparing`.
     private(set) var window: Comparison?
     /// Objects that are examined because a read of them failed.
     private(set) var readErrorChecks: [ObjectID: Comparison] = [:]
@@ -104,6 +105,7 @@ struct Scrub {
 
     /// Begins a scrub, which waits for its reservation. An interrupted scrub restarts, and is at least as thorough.
     mutating func begin(_ kind: Kind, at version: Version) {
+        assert(stage == .idle)
         pass = Pass(kind: max(kind, pass?.kind ?? kind), isScheduled: ordered == nil, version: version)
         ordered = nil
         stage = .waitingHere
@@ -149,12 +151,14 @@ struct Scrub {
     ///
     /// - Parameter version: the newest write to the window.
     mutating func openWindow(_ window: ScrubWindow, isDeep: Bool, version: Version, now: UInt64) {
+        assert(stage == .pausing && pass != nil && self.window == nil)
         stage = .comparing
         self.window = makeComparison(of: window, isDeep: isDeep, version: version, now: now)
     }
 
     /// Blocks writes to an object that could not be read.
     mutating func beginReadErrorCheck(_ object: ObjectID, version: Version, now: UInt64) {
+        assert(readErrorChecks[object] == nil)
         readErrorChecks[object] = makeComparison(of: .object(object), isDeep: true, version: version, now: now)
     }
 
@@ -229,6 +233,7 @@ struct Scrub {
 
     /// Records that the window has been compared up to `cursor`, or to its end. Returns the scrub's updated progress.
     mutating func closeWindow(through cursor: ObjectID?, unlisted: UInt32) -> Pass {
+        assert(stage == .comparing && window?.awaiting.isEmpty == true)
         guard var pass else { preconditionFailure("a window is compared, but no scrub is running") }
         window = nil
         pass.cursor = cursor
@@ -264,4 +269,11 @@ struct Scrub {
 
     /// No bad copy of the object is being replaced any more.
     mutating func endRepair(of object: ObjectID) { repairing.remove(object) }
+
+    func checkInvariants() {
+        assert((window != nil) == (stage == .comparing))
+        assert(pass != nil || stage == .idle || stage == .pausing)
+        assert(isBlocking || window == nil && readErrorChecks.isEmpty)
+        assert(window.map { $0.hasStarted ? !$0.awaiting.isEmpty : awaitsCommits } ?? true)
+    }
 }

@@ -601,4 +601,10 @@ final class Scrubber<Host: PGHost>: PGComponent<Host>, UsesKeeper, UsesCounter, 
     func shardScanEnded() {
         if scrub.stage == .pausing { host.requestScrubStep(for: slot, isUrgent: true) }
     }
+
+    func checkInvariants() {
+        scrub.checkInvariants()
+        assert(scrub.stage == .idle || mayScrub)
+        assert(!hasReadErrorChecks || isPrimary)
+    }
 }

@@ -12,7 +12,7 @@ final class SnapTrimmer<Host: PGHost>: PGComponent<Host>, UsesKeeper, UsesSchedu
     /// Deleted snapshots that this copy, as primary, has finished trimming. Losing part of this set is harmless: the
     /// snapshots are checked again, and nothing is found.
     private(set) var trimmed = SnapIntervals()
-    /// Trims in progress, by their versions, and the clones that they change.
+    /// Trims in progress, by their versions, and the clones that they change. Each is an uncommitted write.
     private var inProgress: [Version: ObjectID] = [:]
 
     /// Sets the trimmed snapshots when the PG is loaded, split or merged.
@@ -124,6 +124,7 @@ final class SnapTrimmer<Host: PGHost>: PGComponent<Host>, UsesKeeper, UsesSchedu
 
     /// Removes deleted snapshots from a clone's record, and removes the clone if no snapshot needs it any more.
     private func trimClone(_ clone: ObjectID, _ snap: SnapID) {
+        assert(phase == .active)
         let head = clone.head
         func order(_ changes: VersionChanges, _ kind: LogEntry.Kind, _ object: ObjectID, prior: Version) {
             inProgress[nextVersion(after: changes.entries.count)] = clone
@@ -185,4 +186,6 @@ final class SnapTrimmer<Host: PGHost>: PGComponent<Host>, UsesKeeper, UsesSchedu
                 kind: .modify, object: clone, version: nextVersion(after: changes.entries.count),
                 prior: store.version(of: clone), request: .none))
     }
+
+    func checkInvariants() { assert(inProgress.count <= min(SnapLimits.trimsInFlight, replicator.writes.count)) }
 }

@@ -83,13 +83,18 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
             store.setCompression(map.compressionPolicies, delaySeconds: 0)
         }
         ceph.clientHandler.tick()
+        checkPGs()
         messenger.core.requestTurnEnd()
         messenger.after(200_000) { [weak self] in self?.tick() }
     }
 
+    /// An OSD that has stopped in the middle of an event need not be consistent.
+    private func checkPGs() { if isAlive { core.checkInvariants() } }
+
     func turnEnded() {
         guard isAlive else { return }
         core.endOfTurn()
+        checkPGs()
     }
 
     func turnSent() {
@@ -119,6 +124,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         if disk.keys.isBusy { disk.keys.step() }
         store.collect()
         core.storeCompleted()
+        checkPGs()
         messenger.core.requestTurnEnd()
     }
 
@@ -211,6 +217,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         cluster.events.after(milliseconds * 1000) { [weak self] in
             guard let self, self.isAlive else { return }
             self.core.pauseEnded(number, for: pg)
+            self.checkPGs()
             self.messenger.core.requestTurnEnd()
         }
     }
@@ -230,6 +237,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
                 cluster.stops.append("\(identity.entity) waited for its disk in \(message)")
             }
         }
+        checkPGs()
     }
     /// A request that depends on recovery or repair may wait for the disk, as these do.
     private func isRepairing(for message: Message) -> Bool {

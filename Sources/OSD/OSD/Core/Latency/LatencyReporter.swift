@@ -9,7 +9,7 @@ struct LatencyReporter {
     private var lastTick: UInt64?
     private var wasStalled = false
 
-    /// After a pause of this many milliseconds between two ticks, the second says nothing about the disk.
+    /// A sample is discarded if its two ticks are this many milliseconds apart.
     private static let stallMilliseconds: UInt64 = 500
 
     mutating func tick(now: UInt64) {

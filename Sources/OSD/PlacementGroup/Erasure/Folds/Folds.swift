@@ -46,7 +46,11 @@ struct Folds {
 
     func blocksWrites(to head: ObjectID) -> Bool { !running.isEmpty && running[head]?.blocksWrites == true }
 
-    mutating func begin(_ fold: Fold) { running[fold.version.head] = fold }
+    mutating func begin(_ fold: Fold) {
+        assert(running[fold.version.head] == nil)
+        running[fold.version.head] = fold
+    }
+
     mutating func recordStoredBase(_ base: BaseID, for head: ObjectID) { running[head]?.base = base }
     mutating func setLoading(_ isLoading: Bool, for head: ObjectID) { running[head]?.isLoading = isLoading }
     mutating func blockWrites(to head: ObjectID) { running[head]?.blocksWrites = true }
