@@ -111,7 +111,7 @@ package enum ClusterCommands {
     ]
 
     /// Commands that Ceph's tools send to monitors, and that `nacre` composes itself.
-    static let ofPeers: [any ClusterCommand.Type] = [
+    package static let ofPeers: [any ClusterCommand.Type] = [
         CephPGReports.List.self, CephPGReports.ListByPool.self, CephPGReports.ListByOSD.self,
         CephPGReports.ListByPrimary.self, CrashCommands.Info.self,
     ]
