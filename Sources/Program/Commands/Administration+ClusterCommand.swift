@@ -15,7 +15,7 @@ extension Administration {
         do { arguments = try command.arguments } catch { throw CommandError(errno: EINVAL, "\(error)") }
         let format = entry.outputFormat(
             for: program.rawValue, isOfCeph: program.isOfCeph, isForPeople: output.format == .plain)
-        arguments["form"] = format
+        arguments[Caller.argument] = format
         try await PoolDeletion.requireDeletable(entry.wireCommand, arguments, monitor)
         let reply = try await monitor.send(
             entry.wireCommand.split(separator: " ").map(String.init), arguments, try files.read(Command.inputKind))

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import MonitorCommands
+import Protocol
 import Testing
 import Wire
 
@@ -12,7 +13,11 @@ import Wire
     /// Command lines whose arguments are not sent one by one.
     private static let specialLines = [
         "osd df": ["tree", "plain class ssd", "tree name a"],
-        "osd pool create": ["p 8 8 replicated r", "p erasure e r", "p --pg-num 8 --rule r"],
+        "osd pool create": [
+            "p 8 8 replicated r", "p erasure e r", "p --pg-num 8 --rule r",
+            "p --size 1 --min-size 2 --application 3 --autoscale-mode 4 --bulk --yes-i-really-mean-it",
+            "p --pg-num-min 1 --pg-num-max 2 --target-size-bytes 3 --target-size-ratio 4",
+        ],
         "osd pool get": ["noautoscale"], "osd pool set": ["noautoscale"],
     ]
 
@@ -30,6 +35,41 @@ import Wire
         try expect(lines, match: "sent.txt")
     }
 
+    /// A monitor must read all arguments that `nacre` and other programs send. `received.txt` has the requests that are
+    /// not typed commands, and the arguments that only programs add.
+    @Test(arguments: ["sent.txt", "received.txt"]) func monitorDecodesEveryPinnedArgument(in name: String) throws {
+        for line in try pinnedLines(name) {
+            let sent = String(line.split(separator: " -> ").last ?? "")
+            let pairs = sent.matches(of: #/ (caps \d+|[\w-]+)="([^"]*)"/#)
+            let words = sent[..<(pairs.first?.range.lowerBound ?? sent.endIndex)].split(separator: " ").map(String.init)
+            let arguments = Dictionary(
+                uniqueKeysWithValues: pairs.map { (String($0.1), $0.2.replacing("\\n", with: "\n")) })
+            let request = CommandRequest(number: 1, words: words, arguments: arguments.mapValues { String($0) })
+            let handler: any CommandHandler.Type
+            switch CommandTable.find(words) {
+            case .read(let query): handler = query
+            case .change(let change): handler = change
+            case .metadataServer: continue
+            case nil:
+                #expect(sent == "refused", "no monitor answers: \(line)")
+                continue
+            }
+            // Decoded capabilities are not encoded again.
+            let expected = request.arguments.filter { !$0.key.hasPrefix("caps ") && !$0.value.isEmpty }
+            #expect(try handler.init(request).encodedProperties().filter { !$0.value.isEmpty } == expected, "\(line)")
+        }
+    }
+
+    @Test(arguments: [
+        (["osd", "out"], [:], "ids"), (["osd", "pool", "get-quota"], ["pool": ""], "pool"),
+        (["auth", "export"], ["entity": ""], "entity"),
+    ]) func missingOrEmptyArgumentIsRefused(words: [String], arguments: [String: String], name: String) throws {
+        let command = try #require(commands.first { $0.entry.words == words.joined(separator: " ") })
+        let request = CommandRequest(number: 1, words: words, arguments: arguments)
+        let failure = #expect(throws: CommandFailure.self) { try command.init(request) }
+        #expect(failure?.missingArgument == name)
+    }
+
     /// The tool `ceph` sends the names that a monitor has described to it, perhaps to another monitor.
     @Test func cephGetsPinnedSignatures() throws {
         let all = try JSONSerialization.jsonObject(with: Data(CephSignature.descriptions.array))
@@ -44,9 +84,13 @@ import Wire
         try expect(lines, match: "ceph-signatures.txt")
     }
 
-    private func expect(_ lines: [String], match name: String) throws {
+    private func pinnedLines(_ name: String) throws -> [String] {
         let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Fixtures/\(name)")
-        let pinned = Set(try String(contentsOf: file, encoding: .utf8).split(separator: "\n").map(String.init))
+        return try String(contentsOf: file, encoding: .utf8).split(separator: "\n").map(String.init)
+    }
+
+    private func expect(_ lines: [String], match name: String) throws {
+        let pinned = Set(try pinnedLines(name))
         for line in pinned.subtracting(lines).sorted() { Issue.record("\(name) has, and the code lacks: \(line)") }
         for line in Set(lines).subtracting(pinned).sorted() { Issue.record("\(name) lacks: \(line)") }
     }

@@ -18,7 +18,7 @@ struct AuditedCommand {
         let hasValue = command.hasPrefix("config-key ")
         let arguments = request.arguments.sorted { $0.key < $1.key }
             .filter {
-                !(hasKey && $0.key == "key") && !(hasValue && $0.key == "val") && $0.key != CommandArguments.formatName
+                !(hasKey && $0.key == "key") && !(hasValue && $0.key == "val") && $0.key != Caller.argument
                     && !$0.value.isEmpty
             }
             .map { " \(Text.short($0.key))=\(Text.short($0.value))" }.joined()
@@ -30,6 +30,6 @@ struct AuditedCommand {
     /// The pool whose users may see the line.
     func pool(in map: OSDMap) -> PoolID? {
         guard map.supports(.dashboard), command.hasPrefix("osd pool ") else { return nil }
-        return try? CommandArguments(request).pool(in: map).id
+        return try? PoolReference(request).existing(in: map).id
     }
 }

@@ -14,7 +14,7 @@ final class BackgroundQuery {
     init(_ process: any MonitorEnvironment) { self.process = process }
 
     func submit(
-        _ request: CommandRequest, from session: SessionID, _ read: @escaping CommandTable.Read, _ view: ClusterView
+        _ request: CommandRequest, from session: SessionID, _ query: any QueryHandler.Type, _ view: ClusterView
     ) {
         guard waiting.count < MonitorBounds.waitingQueries else {
             let reply = CommandReply(
@@ -22,7 +22,7 @@ final class BackgroundQuery {
             return process.send(.commandReply(reply), to: session)
         }
         waiting.append((request.number, session))
-        next = { [detached = DetachedView(view)] in CommandTable.read(request, read, detached.view) }
+        next = { [detached = DetachedView(view)] in CommandTable.read(request, query, detached.view) }
         startNext()
     }
 

@@ -49,7 +49,7 @@ struct CommandRights {
         // A mirror's peer site has no write permission, but its key allows this command explicitly.
         let isNamed = capabilities.allowsCommand(command, request.arguments, needing: .all)
         if request.words == ScheduleReport.words || mirrorCommand == .voters && !isNamed,
-            let pool = try? CommandArguments(request).pool(in: map),
+            let pool = try? PoolReference(request).existing(in: map),
             !capabilities.rights(in: pool.name, for: pool.application).mayWriteAnyObject
         {
             return CommandFailure(EACCES, "\(authenticatedPeer.entity) may not write to pool '\(pool.name)'")
@@ -78,11 +78,11 @@ struct CommandRights {
     private func denial(
         toSnapshotsWith request: CommandRequest, by peer: AuthenticatedPeer, _ capabilities: Capabilities
     ) -> CommandFailure? {
-        let arguments = CommandArguments(request)
-        guard let pool = try? arguments.pool(in: map) else { return nil }
-        var namespace = arguments.optional("namespace").map { Name($0) }
+        guard let subject = try? SnapshotCommands.Subject(request), let pool = try? subject.target.existing(in: map)
+        else { return nil }
+        var namespace = subject.namespace
         if request.words.last == "rm" {
-            guard let id = try? arguments.number("snapid", in: 1...SnapID.last.rawValue) else { return nil }
+            guard let id = subject.id else { return nil }
             let snapshots = pool.snapshots ?? PoolSnapshots()
             // An id that is not allocated yet may go to another client.
             guard id <= snapshots.sequence.rawValue else { return SnapshotCommands.noSuchSnapshot(id, in: pool) }

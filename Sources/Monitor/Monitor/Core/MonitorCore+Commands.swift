@@ -31,9 +31,9 @@ extension MonitorCore {
             recordLockReport(request)
             switch CommandTable.find(request.words) {
             case .change: return submitAfterInspection(request, from: session)
-            case .read(let read) where request.words == ["overview"]:
-                return overview.submit(request, from: session, read, view)
-            case .read(let read): reply = CommandTable.read(request, read, view)
+            case .read(let query) where request.words == ["overview"]:
+                return overview.submit(request, from: session, query, view)
+            case .read(let query): reply = CommandTable.read(request, query, view)
             case .metadataServer: return relay(request, from: session)
             case nil: reply = CommandTable.unknown(request)
             }

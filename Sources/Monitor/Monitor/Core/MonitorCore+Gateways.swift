@@ -21,7 +21,7 @@ extension MonitorCore {
 
     /// Records a schedule report. Its command is then processed like any other.
     func recordScheduleReport(_ request: CommandRequest) {
-        guard let pool = try? CommandArguments(request).pool(in: map),
+        guard let pool = try? PoolReference(request).existing(in: map),
             let report = try? ScheduleReport(decoding: request.input)
         else { return }
         schedules[pool.id] = report.states.isEmpty ? nil : report

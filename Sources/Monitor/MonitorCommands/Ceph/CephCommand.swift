@@ -70,7 +70,7 @@ package struct CephCommand {
         words = entry.wireCommand.split(separator: " ").map(String.init)
         if entry.group == "osd blocklist" { identifyClientByID() }
         hasFormats = Self.hasFormats(signature.command)
-        arguments["form"] = entry.outputFormat(for: "ceph", isOfCeph: true, isForPeople: format == "plain")
+        arguments[Caller.argument] = entry.outputFormat(for: "ceph", isOfCeph: true, isForPeople: format == "plain")
     }
 
     private static func parseJSON(
@@ -103,7 +103,7 @@ package struct CephCommand {
         let option = query == "config get" ? ["key", "var", "who"].compactMap { values[$0]?.first }.first : nil
         let asked = ([query] + [option].compactMap(\.self)).joined(separator: " ")
         words = ["tell"]
-        arguments = ["who": daemon, "args": asked, "form": "ceph"]
+        arguments = ["who": daemon, "args": asked, Caller.argument: "ceph"]
         self.format = format
         hasFormats = true
     }
@@ -117,8 +117,8 @@ package struct CephCommand {
         if words == SubvolumeKeyCommands.authorizeCommand || words == SubvolumeKeyCommands.deauthorizeCommand {
             return (try? parseJSON(of: json))?.values["allow_existing_id"] == nil
         }
-        guard let entry = CephSignature.find(words)?.signature.command.entry else { return false }
-        return !entry.changes && ["pg", "osd", "fs"].contains(words[0])
+        guard let command = CephSignature.find(words)?.signature.command else { return false }
+        return !command.changes && ["pg", "osd", "fs"].contains(words[0])
     }
 
     /// The command's `prefix`; empty if there is none.

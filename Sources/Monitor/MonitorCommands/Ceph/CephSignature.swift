@@ -35,16 +35,10 @@ package struct CephSignature: Sendable {
             if let inner = shape.inner { return parameters(of: inner) }
             return [
                 Parameter(
-                    name: name(ofProperty: label), kind: shape.kind, isOptional: shape.value is any OptionalValue.Type,
+                    name: WireField.snakeCase(label.dropFirst()), kind: shape.kind,
+                    isOptional: shape.value is any OptionalValue.Type,
                     isList: shape.value is any ListValue.Type)
             ]
-        }
-    }
-
-    /// The name of the parameter for a wrapped property: `_volName` gives `vol_name`.
-    static func name(ofProperty label: String) -> String {
-        label.drop { $0 == "_" }.reduce(into: "") { name, letter in
-            name += letter.isUppercase ? "_" + letter.lowercased() : String(letter)
         }
     }
 
@@ -181,7 +175,7 @@ package struct CephSignature: Sendable {
             + parameters.map { $0.description(as: commandLineName(of: $0)) }
         return [
             "sig": JSONText(json: "[\(signature.map(\.json).joined(separator: ","))]"), "help": command.entry.help,
-            "module": "mon", "perm": command.entry.changes ? "rw" : "r", "flags": 0,
+            "module": "mon", "perm": command.changes ? "rw" : "r", "flags": 0,
         ]
     }
 

@@ -7,143 +7,121 @@ import Wire
 enum AuthCommands {
     // MARK: Queries
 
-    struct List: ClusterCommand {
-        typealias Reply = EntityList
+    struct List: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "auth ls", "Show all entities with their keys and what they may do.", aliases: ["list"], .read(list))
+            "auth ls", "Show all entities with their keys and what they may do.", aliases: ["list"])
+
+        func reply(_ view: ClusterView) -> EntityList {
+            EntityList(authDump: view.records.entities.map(EntityReport.init))
+        }
     }
 
-    static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(EntityList(authDump: view.records.entities.map(EntityReport.init)))
-    }
-
-    struct Get: ClusterCommand {
-        typealias Reply = [EntityReport]
-        static let entry = CommandEntry("auth get", "Show an entity in the form of a keyring.", .read(get))
+    struct Get: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("auth get", "Show an entity in the form of a keyring.")
         @Argument(help: "Such as client.vms.") var entity: String
-        var arguments: [String: String] { ["entity": entity] }
-        var isSecret: Bool { true }
-        func text(_ entities: [EntityReport]) -> String { entities.keyring }
+
+        func reply(_ view: ClusterView) throws(CommandFailure) -> [EntityReport] {
+            [EntityReport(try view.records.existingEntity(EntityName(typed: entity)))]
+        }
     }
 
-    static func get(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult([EntityReport(try view.records.existingEntity(arguments.entity()))])
-    }
-
-    struct Export: ClusterCommand {
-        typealias Reply = [EntityReport]
-        static let entry = CommandEntry(
-            "auth export", "Show all entities, or one, in the form of a keyring.", .read(export))
+    struct Export: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("auth export", "Show all entities, or one, in the form of a keyring.")
         @Argument(help: "Such as client.vms. Default: all.") var entity: String?
-        var arguments: [String: String] { entity.map { ["entity": $0] } ?? [:] }
-        var isSecret: Bool { true }
-        func text(_ entities: [EntityReport]) -> String { entities.keyring }
+        static let wire: WireFields = ["entity": .nonEmpty]
+
+        func reply(_ view: ClusterView) throws(CommandFailure) -> [EntityReport] {
+            if let entity { return [EntityReport(try view.records.existingEntity(EntityName(typed: entity)))] }
+            return view.records.entities.map(EntityReport.init)
+        }
     }
 
-    static func export(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        if arguments.optional("entity") != nil { return try get(view, arguments) }
-        return CommandResult(view.records.entities.map(EntityReport.init))
-    }
-
-    struct PrintKey: ClusterCommand {
-        typealias Reply = KeyReport
+    struct PrintKey: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "auth get-key", "Show only the key of an entity.", aliases: ["print-key", "print_key"], .read(printKey))
+            "auth get-key", "Show only the key of an entity.", aliases: ["print-key", "print_key"])
         @Argument(help: "Such as client.vms.") var entity: String
-        var arguments: [String: String] { ["entity": entity] }
         var isSecret: Bool { true }
         var endsLine: Bool { false }
-    }
 
-    static func printKey(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(KeyReport(try view.records.existingEntity(arguments.entity())))
+        func reply(_ view: ClusterView) throws(CommandFailure) -> KeyReport {
+            KeyReport(try view.records.existingEntity(EntityName(typed: entity)))
+        }
     }
 
     // MARK: Creating
 
-    struct Add: ClusterCommand {
-        static let entry = CommandEntry(
-            "auth add", "Create an entity, with the key of a keyring or a new one.", .change(add))
+    struct Add: ClusterCommand, ChangeHandler {
+        static let entry = CommandEntry("auth add", "Create an entity, with the key of a keyring or a new one.")
         @OptionGroup var entity: EntityWithCapabilities
         @OptionGroup var key: KeyTypeOption
-        var arguments: [String: String] { get throws { key.added(to: try entity.arguments) } }
+        var input = CommandInput()
         static var inputKind: String? { "a keyring" }
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let name = try EntityName(typed: entity.entity), cipher = try key.cipher()
+            var wanted = Keyring.Entry(name: name, secret: nil, capabilities: try entity.validCapabilities())
+            if let keyring = try input.keyring() {
+                guard let given = keyring[name], given.secret != nil else {
+                    throw CommandFailure(EINVAL, "key for \(name) not found in provided keyring")
+                }
+                guard given.capabilities.isEmpty || wanted.capabilities.isEmpty else {
+                    throw CommandFailure(EINVAL, "caps cannot be specified both in keyring and in command")
+                }
+                try Capabilities.validate(given.capabilities)
+                wanted.secret = given.secret
+                if wanted.capabilities.isEmpty { wanted.capabilities = given.capabilities }
+            }
+            if let there = draft.records.entity(name) {
+                // Repeating the command is not an error, because the sender may have missed the first reply.
+                if let secret = wanted.secret, secret != there.secret {
+                    throw CommandFailure(EINVAL, "entity \(name) exists but key does not match")
+                }
+                try requireSameCapabilities(there, wanted.capabilities, "entity \(name)")
+                return "added key for \(name)"
+            }
+            wanted.secret = wanted.secret ?? view.newSecret(for: name, cipher: cipher)
+            try draft.createEntity(wanted)
+            return "added key for \(name)"
+        }
     }
 
-    static func add(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let name = try arguments.entity(), cipher = try arguments.cipher()
-        var wanted = Keyring.Entry(name: name, secret: nil, capabilities: try arguments.capabilities())
-        if let keyring = try arguments.keyring() {
-            guard let given = keyring[name], given.secret != nil else {
-                throw CommandFailure(EINVAL, "key for \(name) not found in provided keyring")
-            }
-            guard given.capabilities.isEmpty || wanted.capabilities.isEmpty else {
-                throw CommandFailure(EINVAL, "caps cannot be specified both in keyring and in command")
-            }
-            try CommandArguments.validateCapabilities(given.capabilities)
-            wanted.secret = given.secret
-            if wanted.capabilities.isEmpty { wanted.capabilities = given.capabilities }
-        }
-        if let there = draft.records.entity(name) {
-            // Repeating the command is not an error, because the sender may have missed the first reply.
-            if let secret = wanted.secret, secret != there.secret {
-                throw CommandFailure(EINVAL, "entity \(name) exists but key does not match")
-            }
-            try requireSameCapabilities(there, wanted.capabilities, "entity \(name)")
-            return CommandResult("added key for \(name)")
-        }
-        wanted.secret = wanted.secret ?? view.newSecret(for: name, cipher: cipher)
-        try draft.createEntity(wanted)
-        return CommandResult("added key for \(name)")
-    }
-
-    struct GetOrCreate: ClusterCommand {
+    struct GetOrCreate: ClusterCommand, ChangeHandler {
         typealias Reply = [EntityReport]
         static let entry = CommandEntry(
             "auth get-or-create",
             "Show the key of an entity in the form of a keyring. Creates the entity if it does not exist.",
-            script: CephFormat(.programsOfCeph), .change(getOrCreate))
+            script: CephFormat(.programsOfCeph))
         @OptionGroup var entity: EntityWithCapabilities
         @OptionGroup var key: KeyTypeOption
-        var arguments: [String: String] { get throws { key.added(to: try entity.arguments) } }
-        var isSecret: Bool { true }
-        func text(_ entities: [EntityReport]) -> String { entities.keyring }
+        var caller = Caller()
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            var entry = try existingOrNew(entity, key, &draft, view)
+            // As `ceph` does: its text output has no capabilities, so that a file made from it has only the key. Its JSON
+            // has them.
+            if !caller.isOfCeph { entry.capabilities = [:] }
+            return CommandResult([EntityReport(entry)])
+        }
     }
 
-    static func getOrCreate(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        var entry = try existingOrNew(&draft, view, arguments)
-        // As `ceph` does: its text output has no capabilities, so that a file made from it has only the key. Its JSON
-        // has them.
-        if !arguments.isOfCeph { entry.capabilities = [:] }
-        return CommandResult([EntityReport(entry)])
-    }
-
-    struct GetOrCreateKey: ClusterCommand {
+    struct GetOrCreateKey: ClusterCommand, ChangeHandler {
         typealias Reply = KeyReport
         static let entry = CommandEntry(
-            "auth get-or-create-key", "Show only the key of an entity. Creates the entity if it does not exist.",
-            .change(getOrCreateKey))
+            "auth get-or-create-key", "Show only the key of an entity. Creates the entity if it does not exist.")
         @OptionGroup var entity: EntityWithCapabilities
         @OptionGroup var key: KeyTypeOption
-        var arguments: [String: String] { get throws { key.added(to: try entity.arguments) } }
         var isSecret: Bool { true }
-    }
 
-    static func getOrCreateKey(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        CommandResult(KeyReport(try existingOrNew(&draft, view, arguments)))
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            CommandResult(KeyReport(try existingOrNew(entity, key, &draft, view)))
+        }
     }
 
     private static func existingOrNew(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+        _ entity: EntityWithCapabilities, _ key: KeyTypeOption, _ draft: inout MapDraft, _ view: ClusterView
     ) throws(CommandFailure) -> Keyring.Entry {
-        let name = try arguments.entity(), cipher = try arguments.cipher()
-        let capabilities = try arguments.capabilities()
+        let name = try EntityName(typed: entity.entity), cipher = try key.cipher()
+        let capabilities = try entity.validCapabilities()
         if let there = draft.records.entity(name) {
             if !capabilities.isEmpty { try requireSameCapabilities(there, capabilities, "key for \(name)") }
             return there
@@ -167,119 +145,108 @@ enum AuthCommands {
 
     // MARK: Changing
 
-    struct SetCapabilities: ClusterCommand {
-        static let entry = CommandEntry(
-            "auth caps", "Replace all capabilities of an entity.",
-            .change(setCapabilities))
+    struct SetCapabilities: ClusterCommand, ChangeHandler {
+        static let entry = CommandEntry("auth caps", "Replace all capabilities of an entity.")
         @OptionGroup var entity: EntityWithCapabilities
-        var arguments: [String: String] { get throws { try entity.arguments } }
-    }
 
-    static func setCapabilities(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let name = try arguments.entity()
-        let capabilities = try arguments.capabilities()
-        guard !capabilities.isEmpty else {
-            throw CommandFailure(
-                EINVAL, "specify what \(name) may do, such as mon 'allow r'; `auth rm` removes its key")
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let name = try EntityName(typed: entity.entity)
+            let capabilities = try entity.validCapabilities()
+            guard !capabilities.isEmpty else {
+                throw CommandFailure(
+                    EINVAL, "specify what \(name) may do, such as mon 'allow r'; `auth rm` removes its key")
+            }
+            var entry = try draft.records.existingEntity(name)
+            entry.capabilities = capabilities
+            try draft.checkProfiles(of: entry)
+            let before = draft.records
+            draft.set(entry)
+            try draft.records.requireRemainingAdministrator(before)
+            return "updated caps for \(name)"
         }
-        var entry = try draft.records.existingEntity(name)
-        entry.capabilities = capabilities
-        try draft.checkProfiles(of: entry)
-        let before = draft.records
-        draft.set(entry)
-        try draft.records.requireRemainingAdministrator(before)
-        return CommandResult("updated caps for \(name)")
     }
 
-    struct Rotate: ClusterCommand {
+    struct Rotate: ClusterCommand, ChangeHandler {
         typealias Reply = [EntityReport]
         static let entry = CommandEntry(
-            "auth rotate",
-            "Give an entity a new key. The old one stops working. Running OSDs receive theirs.",
-            .change(rotate))
+            "auth rotate", "Give an entity a new key. The old one stops working. Running OSDs receive theirs.")
         @Argument(help: "Such as client.vms.") var entity: String
         @OptionGroup var key: KeyTypeOption
-        var arguments: [String: String] { key.added(to: ["entity": entity]) }
-        var isSecret: Bool { true }
-        func text(_ entities: [EntityReport]) -> String { entities.keyring }
-    }
 
-    static func rotate(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        var entry = try draft.records.existingEntity(arguments.entity())
-        if draft.records.requiresAuth, let osd = MonitorRecords.osd(ofKey: MonitorRecords.key(of: entry.name)),
-            view.map.osds[osd] != nil,
-            !view.osdsWithKey().contains(osd) || view.watch.reports[osd]?.statistics.changesKey != true
-        {
-            throw CommandFailure(
-                EAGAIN,
-                """
-                \(osd) is not connected, so it would miss its new key and be locked out: start it first, with this \
-                version of nacre, or see `auth get \(osd)` if it runs and is refused
-                """
-            )
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            var entry = try draft.records.existingEntity(EntityName(typed: entity))
+            if draft.records.requiresAuth, let osd = MonitorRecords.osd(ofKey: MonitorRecords.key(of: entry.name)),
+                view.map.osds[osd] != nil,
+                !view.osdsWithKey().contains(osd) || view.watch.reports[osd]?.statistics.changesKey != true
+            {
+                throw CommandFailure(
+                    EAGAIN,
+                    """
+                    \(osd) is not connected, so it would miss its new key and be locked out: start it first, with this \
+                    version of nacre, or see `auth get \(osd)` if it runs and is refused
+                    """
+                )
+            }
+            let secret = view.newSecret(for: entry.name, cipher: try key.cipher())
+            try draft.checkKeyType(of: secret)
+            // OSDs, monitors and connected gateways are sent their new key.
+            let isGateway =
+                draft.records.acceptsRotatedKeys(entry.name) && view.connectedEntities().contains(entry.name.text)
+            if entry.name.isOfDaemon || isGateway { draft.renew(entry, secret) }
+            entry.secret = secret
+            draft.set(entry)
+            return CommandResult([EntityReport(entry)])
         }
-        let secret = view.newSecret(for: entry.name, cipher: try arguments.cipher())
-        try draft.checkKeyType(of: secret)
-        // OSDs, monitors and connected gateways are sent their new key.
-        let isGateway =
-            draft.records.acceptsRotatedKeys(entry.name) && view.connectedEntities().contains(entry.name.text)
-        if entry.name.isOfDaemon || isGateway { draft.renew(entry, secret) }
-        entry.secret = secret
-        draft.set(entry)
-        return CommandResult([EntityReport(entry)])
     }
 
-    struct Remove: ClusterCommand {
+    struct Remove: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
             "auth rm", "Remove an entity with its key. Clients that are connected may continue for up to two hours.",
-            aliases: ["del"],
-            .change(remove))
+            aliases: ["del"])
         @Argument(help: "Such as client.vms.") var entity: String
-        var arguments: [String: String] { ["entity": entity] }
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let name = try EntityName(typed: entity)
+            guard draft.records.entity(name) != nil else { return "entity \(name) does not exist" }
+            let before = draft.records
+            draft.remove(name)
+            try draft.records.requireRemainingAdministrator(before)
+            return "updated"
+        }
     }
 
-    static func remove(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let name = try arguments.entity()
-        guard draft.records.entity(name) != nil else { return CommandResult("entity \(name) does not exist") }
-        let before = draft.records
-        draft.remove(name)
-        try draft.records.requireRemainingAdministrator(before)
-        return CommandResult("updated")
-    }
-
-    struct Import: ClusterCommand {
-        static let entry = CommandEntry(
-            "auth import", "Import all entities of a keyring.", .change(importKeyring))
+    struct Import: ClusterCommand, ChangeHandler {
+        static let entry = CommandEntry("auth import", "Import all entities of a keyring.")
+        var input = CommandInput()
         static var inputKind: String? { "a keyring" }
-    }
 
-    static func importKeyring(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        guard let keyring = try arguments.keyring(), !keyring.entries.isEmpty else {
-            throw CommandFailure(EINVAL, "the keyring is empty: name a file with entities")
-        }
-        let before = draft.records
-        for entry in keyring.entries {
-            guard entry.secret != nil, !entry.capabilities.isEmpty else {
-                throw CommandFailure(
-                    EINVAL,
-                    "\(entry.name) has no \(entry.secret == nil ? "key" : "caps") in the keyring: nothing is imported")
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            guard let keyring = try input.keyring(), !keyring.entries.isEmpty else {
+                throw CommandFailure(EINVAL, "the keyring is empty: name a file with entities")
             }
-            try CommandArguments.validateCapabilities(entry.capabilities)
-            try draft.checkKeyType(of: entry.secret)
-            try draft.checkProfiles(of: entry)
-            if draft.records.entity(entry.name) == nil { try draft.createEntity(entry) } else { draft.set(entry) }
+            let before = draft.records
+            for entry in keyring.entries {
+                guard entry.secret != nil, !entry.capabilities.isEmpty else {
+                    throw CommandFailure(
+                        EINVAL,
+                        "\(entry.name) has no \(entry.secret == nil ? "key" : "caps") in the keyring: nothing is imported"
+                    )
+                }
+                try Capabilities.validate(entry.capabilities)
+                try draft.checkKeyType(of: entry.secret)
+                try draft.checkProfiles(of: entry)
+                if draft.records.entity(entry.name) == nil { try draft.createEntity(entry) } else { draft.set(entry) }
+            }
+            try draft.records.requireRemainingAdministrator(before)
+            return "imported keyring"
         }
-        try draft.records.requireRemainingAdministrator(before)
-        return CommandResult("imported keyring")
     }
+}
+
+/// Commands that return entities show them as a keyring, which is secret.
+extension ClusterCommand where Reply == [EntityReport] {
+    var isSecret: Bool { true }
+    func text(_ entities: [EntityReport]) -> String { entities.keyring }
 }
 
 extension MonitorRecords {

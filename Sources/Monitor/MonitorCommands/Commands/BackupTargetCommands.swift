@@ -4,71 +4,89 @@ import Wire
 
 /// `backup target …`. Secrets arrive in the input file, because the audit log shows arguments.
 enum BackupTargetCommands {
-    /// With `dry-run`, only checks that the target could be added.
-    static func add(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        try draft.require(.backups, for: "a backup target")
-        let target = try validTarget(arguments)
-        if let known = draft.records.backupTarget(target.name) {
-            guard known == target || arguments.flag("dry-run") && known.isRepeated(by: target) else {
-                throw CommandFailure(
-                    EEXIST,
-                    "the backup target '\(target.name)' exists: change it with `nacre backup target set`"
-                        + (known.encryptionKey == nil ? "" : ". `nacre backup target key` shows its key"))
+    /// With `dryRun`, only checks that the target could be added.
+    struct Add: ChangeHandler {
+        var input = CommandInput()
+        var dryRun = false
+        static let wire: WireFields = ["dryRun": "dry-run"]
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            try draft.require(.backups, for: "a backup target")
+            let target = try validTarget(input)
+            if let known = draft.records.backupTarget(target.name) {
+                guard known == target || dryRun && known.isRepeated(by: target) else {
+                    throw CommandFailure(
+                        EEXIST,
+                        "the backup target '\(target.name)' exists: change it with `nacre backup target set`"
+                            + (known.encryptionKey == nil ? "" : ". `nacre backup target key` shows its key"))
+                }
+                return ""
             }
-            return CommandResult("")
+            let all = draft.records.backupTargets
+            if let same = all.first(where: { ($0.location, $0.endpoint) == (target.location, target.endpoint) }) {
+                throw CommandFailure(
+                    EEXIST, "\(Text.short(target.location)) is the backup target '\(same.name)' already")
+            }
+            guard all.count < MonitorBounds.backupTargets else {
+                throw CommandFailure(ENOSPC, "there are \(all.count) backup targets, which is the limit: remove one")
+            }
+            try draft.requireRoomForRecord(for: MonitorRecords.backupTargetKey(target.name), "")
+            if !dryRun {
+                draft.setRecord(MonitorRecords.backupTargetKey(target.name), to: target.json())
+            }
+            return ""
         }
-        let all = draft.records.backupTargets
-        if let same = all.first(where: { ($0.location, $0.endpoint) == (target.location, target.endpoint) }) {
-            throw CommandFailure(EEXIST, "\(Text.short(target.location)) is the backup target '\(same.name)' already")
-        }
-        guard all.count < MonitorBounds.backupTargets else {
-            throw CommandFailure(ENOSPC, "there are \(all.count) backup targets, which is the limit: remove one")
-        }
-        try draft.requireRoomForRecord(for: MonitorRecords.backupTargetKey(target.name), "")
-        if !arguments.flag("dry-run") {
-            draft.setRecord(MonitorRecords.backupTargetKey(target.name), to: target.json())
-        }
-        return CommandResult("")
     }
 
-    static func change(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let target = try validTarget(arguments), known = try draft.records.existingTarget(target.name)
-        guard (known.location, known.encryptionKey) == (target.location, target.encryptionKey) else {
-            throw CommandFailure(
-                EINVAL, "the location and the key of '\(target.name)' cannot change: add another target")
+    struct Change: ChangeHandler {
+        var input = CommandInput()
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let target = try validTarget(input), known = try draft.records.existingTarget(target.name)
+            guard (known.location, known.encryptionKey) == (target.location, target.encryptionKey) else {
+                throw CommandFailure(
+                    EINVAL, "the location and the key of '\(target.name)' cannot change: add another target")
+            }
+            if target.isReadOnly { try checkUnused(target, draft) }
+            if known != target { draft.setRecord(MonitorRecords.backupTargetKey(target.name), to: target.json()) }
+            return ""
         }
-        if target.isReadOnly { try checkUnused(target, draft) }
-        if known != target { draft.setRecord(MonitorRecords.backupTargetKey(target.name), to: target.json()) }
-        return CommandResult("")
     }
 
-    /// With `dry-run`, only checks that the target could be removed.
-    static func remove(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let target = try draft.records.existingTarget(try arguments.required("name"))
-        try checkUnused(target, draft)
-        guard target.encryptionKey == nil || arguments.flag("yes-i-really-mean-it") else {
-            throw CommandFailure(
-                EPERM,
-                "without its key, nobody can restore from '\(target.name)': keep what `nacre backup target key \(target.name)` shows, and add "
-                    + "--yes-i-really-mean-it")
+    /// With `dryRun`, only checks that the target could be removed.
+    struct Remove: ChangeHandler {
+        var name: String
+        var yesIReallyMeanIt = false
+        var dryRun = false
+        static let wire: WireFields = ["dryRun": "dry-run"]
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let target = try draft.records.existingTarget(name)
+            try checkUnused(target, draft)
+            guard target.encryptionKey == nil || yesIReallyMeanIt else {
+                throw CommandFailure(
+                    EPERM,
+                    "without its key, nobody can restore from '\(target.name)': keep what `nacre backup target key \(target.name)` shows, and add "
+                        + "--yes-i-really-mean-it")
+            }
+            if !dryRun { draft.setRecord(MonitorRecords.backupTargetKey(target.name), to: nil) }
+            return "removed the target '\(target.name)'; its backups stay in \(target.location)"
         }
-        if !arguments.flag("dry-run") { draft.setRecord(MonitorRecords.backupTargetKey(target.name), to: nil) }
-        return CommandResult("removed the target '\(target.name)'; its backups stay in \(target.location)")
     }
 
-    static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(view.records.backupTargets.map(BackupTargetReport.init))
+    struct List: ReportHandler {
+        func reply(_ view: ClusterView) -> [BackupTargetReport] {
+            view.records.backupTargets.map(BackupTargetReport.init)
+        }
     }
 
     /// Returns a target with its secrets.
-    static func fetch(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(try view.records.existingTarget(try arguments.required("name")))
+    struct Fetch: ReportHandler {
+        var name: String
+
+        func reply(_ view: ClusterView) throws(CommandFailure) -> BackupTargetRecord {
+            try view.records.existingTarget(name)
+        }
     }
 
     private static func checkUnused(_ target: BackupTargetRecord, _ draft: MapDraft) throws(CommandFailure) {
@@ -78,12 +96,12 @@ enum BackupTargetCommands {
             EBUSY, "\(count) schedule(s) write to '\(target.name)': remove them first, see `nacre backup schedule ls`")
     }
 
-    private static func validTarget(_ arguments: CommandArguments) throws(CommandFailure) -> BackupTargetRecord {
-        guard arguments.input.count <= MonitorBounds.backupTarget else {
+    private static func validTarget(_ input: CommandInput) throws(CommandFailure) -> BackupTargetRecord {
+        guard input.bytes.count <= MonitorBounds.backupTarget else {
             throw CommandFailure(
                 EFBIG, "a target with its certificates has at most \(MonitorBounds.backupTarget >> 10) KiB")
         }
-        let target = try arguments.decodeInput(BackupTargetRecord.self)
+        let target = try input.decode(BackupTargetRecord.self)
         // Commands take a name, a URL or a path in the same position.
         guard (1...64).contains(target.name.utf8.count), target.name.first.map({ $0.isLetter || $0.isNumber }) == true,
             target.name.allSatisfy({ $0.isLetter || $0.isNumber || "-_.".contains($0) })

@@ -10,52 +10,40 @@ enum BlocklistCommands {
     static let defaultSeconds: UInt64 = 3600
     static let longest: UInt64 = 10 * 366 * 86400
 
-    struct Add: ClusterCommand {
+    struct Add: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
-            "osd blocklist add", "Make all OSDs refuse the requests of a client, or of all clients at an address.",
-            .change(add))
+            "osd blocklist add", "Make all OSDs refuse the requests of a client, or of all clients at an address.")
         @Argument(help: "An IP address, or client.HEX as `nacre rados listwatchers` and `nacre rbd status` show it.")
         var client: String
-        @Argument(help: "For how many seconds. Default: 3600.") var seconds: UInt64?
-        var arguments: [String: String] {
-            var arguments = ["client": client]
-            arguments["expire"] = seconds.map(String.init)
-            return arguments
+        @Argument(help: "For how many seconds. Default: 3600.") var seconds: NumberArgument<UInt64>?
+        /// The address of a client of Ceph, as it was typed.
+        var addr: String?
+        static let wire: WireFields = ["seconds": "expire"]
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let (entry, address) = try namedEntry(client, addr, view)
+            let result = try insert(entry, for: seconds, &draft, view)
+            if case .client(let client) = entry, let address { storeAddress(address, of: client, &draft) }
+            return result
         }
     }
 
-    static func add(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let (entry, address) = try entryFromArguments(arguments, view)
-        let result = try insert(entry, &draft, view, arguments)
-        if case .client(let client) = entry, let address { storeAddress(address, of: client, &draft) }
-        return result
-    }
-
-    struct AddRange: ClusterCommand {
+    struct AddRange: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
-            "osd blocklist range add", "Make all OSDs refuse the requests of all clients in a range of addresses.",
-            .change(addRange))
+            "osd blocklist range add", "Make all OSDs refuse the requests of all clients in a range of addresses.")
         @Argument(help: "Such as 10.0.9.0/24.") var range: String
-        @Argument(help: "For how many seconds. Default: 3600.") var seconds: UInt64?
-        var arguments: [String: String] {
-            var arguments = ["range": range]
-            arguments["expire"] = seconds.map(String.init)
-            return arguments
-        }
-    }
+        @Argument(help: "For how many seconds. Default: 3600.") var seconds: NumberArgument<UInt64>?
+        static let wire: WireFields = ["seconds": "expire"]
 
-    static func addRange(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        try insert(try BlocklistEntry.parseRange(try arguments.required("range")), &draft, view, arguments)
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            try insert(try BlocklistEntry.parseRange(range), for: seconds, &draft, view)
+        }
     }
 
     private static func insert(
-        _ entry: BlocklistEntry, _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+        _ entry: BlocklistEntry, for seconds: NumberArgument<UInt64>?, _ draft: inout MapDraft, _ view: ClusterView
     ) throws(CommandFailure) -> CommandResult {
-        let seconds = try arguments.number("expire", in: 1...longest) ?? defaultSeconds
+        let seconds = try seconds?.value(in: 1...longest) ?? defaultSeconds
         var (count, limit) = (draft.map.blocklist.count, MapLimits.blocklist)
         if case .addresses = entry {
             try draft.require(.addressBlocklist)
@@ -67,8 +55,7 @@ enum BlocklistCommands {
         }
         let end = view.clocks.upperBound + seconds
         draft.setExpiry(of: entry, to: end)
-        return CommandResult(
-            "blocklisting \(entry.name) until \(Text.time(end)) (\(seconds) sec) from epoch \(draft.epoch) on")
+        return "blocklisting \(entry.name) until \(Text.time(end)) (\(seconds) sec) from epoch \(draft.epoch) on"
     }
 
     /// Stores a blocklisted client's address, unless it can be derived from the client's ID.
@@ -79,94 +66,84 @@ enum BlocklistCommands {
         draft.setRecord(MonitorRecords.address(ofBlocklisted: client), to: Bytes(address.description))
     }
 
-    struct Remove: ClusterCommand {
+    struct Remove: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
             "osd blocklist rm",
             "Remove a client or an address from the list. A client that has noticed its entry must be restarted.",
-            script: CephFormat(.allOfCeph), .change(remove))
+            script: CephFormat(.allOfCeph))
         @Argument(help: "An IP address, or client.HEX.") var client: String
-        var arguments: [String: String] { ["client": client] }
+        var addr: String?
+        var caller = Caller()
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            try removeEntry(try namedEntry(client, addr, view).entry, &draft, caller)
+        }
     }
 
-    static func remove(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        try removeEntry(try entryFromArguments(arguments, view).entry, &draft, arguments)
-    }
-
-    struct RemoveRange: ClusterCommand {
+    struct RemoveRange: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
-            "osd blocklist range rm", "Remove a range of addresses from the list.", script: CephFormat(.allOfCeph),
-            .change(removeRange))
+            "osd blocklist range rm", "Remove a range of addresses from the list.", script: CephFormat(.allOfCeph))
         @Argument(help: "The range as it was added.") var range: String
-        var arguments: [String: String] { ["range": range] }
-    }
+        var caller = Caller()
 
-    static func removeRange(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        try removeEntry(try BlocklistEntry.parseRange(try arguments.required("range")), &draft, arguments)
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            try removeEntry(try BlocklistEntry.parseRange(range), &draft, caller)
+        }
     }
 
     private static func removeEntry(
-        _ entry: BlocklistEntry, _ draft: inout MapDraft, _ arguments: CommandArguments
+        _ entry: BlocklistEntry, _ draft: inout MapDraft, _ caller: Caller
     ) throws(CommandFailure) -> CommandResult {
         guard entry.isIn(draft.map) else {
-            if arguments.isOfCeph { return CommandResult("\(entry.name) isn't blocklisted") }
+            if caller.isOfCeph { return "\(entry.name) isn't blocklisted" }
             throw CommandFailure(ENOENT, "\(entry.name) isn't blocklisted")
         }
         draft.setExpiry(of: entry, to: 0)
-        return CommandResult("un-blocklisting \(entry.name)")
+        return "un-blocklisting \(entry.name)"
     }
 
-    struct Clear: ClusterCommand {
-        static let entry = CommandEntry("osd blocklist clear", "Remove all entries from the list.", .change(clear))
-    }
+    struct Clear: ClusterCommand, ChangeHandler {
+        static let entry = CommandEntry("osd blocklist clear", "Remove all entries from the list.")
 
-    static func clear(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let all = BlocklistEntry.all(in: draft.map)
-        for (entry, _) in all { draft.setExpiry(of: entry, to: 0) }
-        return CommandResult("removed \(all.count) blocklist entries")
-    }
-
-    struct List: ClusterCommand {
-        typealias Reply = [BlocklistReport]
-        static let entry = CommandEntry(
-            "osd blocklist ls", "Show which clients are refused, and until when.",
-            script: CephFormat(.allOfCeph, listForScripts),
-            .read(list))
-        func text(_ entries: [BlocklistReport]) -> String {
-            entries.map { "\($0.addr) \($0.until)\n" }.joined() + "listed \(entries.count) entries"
+        func apply(to draft: inout MapDraft, _ view: ClusterView) -> CommandResult {
+            let all = BlocklistEntry.all(in: draft.map)
+            for (entry, _) in all { draft.setExpiry(of: entry, to: 0) }
+            return "removed \(all.count) blocklist entries"
         }
     }
 
-    static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let all = BlocklistEntry.all(in: view.map)
-        return CommandResult(all.map { BlocklistReport(addr: $0.entry.name, until: Text.time($0.end)) })
+    struct List: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry(
+            "osd blocklist ls", "Show which clients are refused, and until when.",
+            script: CephFormat(.allOfCeph, listForScripts))
+        func text(_ entries: [BlocklistReport]) -> String {
+            entries.map { "\($0.addr) \($0.until)\n" }.joined() + "listed \(entries.count) entries"
+        }
+
+        func reply(_ view: ClusterView) -> [BlocklistReport] {
+            let all = BlocklistEntry.all(in: view.map)
+            return all.map { BlocklistReport(addr: $0.entry.name, until: Text.time($0.end)) }
+        }
     }
 
     /// Ceph's format. Ceph prints the ranges as a second list, which is not valid JSON. Here they follow in the first
     /// list.
-    static func listForScripts(
-        _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
+    static func listForScripts(_ view: ClusterView, _: Caller) -> CephReport {
         var (fields, text) = ([JSONFields](), "")
         for (entry, end) in BlocklistEntry.all(in: view.map) {
             let name = entry.isRange ? "range" : "addr", until = CephFields.time(end)
             fields.append([name: entry.address(view.records), "until": until] as JSONFields)
             text += "\(entry.markedAddress(view.records)) \(until)\n"
         }
-        return CommandResult(CephReport(fields, text: text, note: "listed \(fields.count) entries"))
+        return CephReport(fields, text: text, note: "listed \(fields.count) entries")
     }
 
-    /// The entry in the argument `client`: an address, or `client.` and a hexadecimal number. For a Ceph client, also
-    /// returns its address, which may be in the argument `addr`.
-    private static func entryFromArguments(
-        _ arguments: CommandArguments, _ view: ClusterView
+    /// The entry for an address, or for `client.` and a hexadecimal number. For a Ceph client, also returns its address,
+    /// which may be given separately.
+    private static func namedEntry(
+        _ text: String, _ address: String?, _ view: ClusterView
     ) throws(CommandFailure) -> (entry: BlocklistEntry, address: CephAddress?) {
-        let text = try arguments.required("client"), typed = arguments.optional("addr") ?? text
+        let typed = address ?? text
         let entry = try parse(text, view)
         // Both arguments must name the same entry, because capabilities may restrict either one.
         if typed != text, try BlocklistEntry.parseAddress(typed) != entry {

@@ -4,73 +4,73 @@ import Wire
 
 /// Empty replies about Ceph features that Nacre does not have, in the format that scripts for Ceph expect.
 enum CephConstantReports {
-    private static func reply(_ value: some JSONPart, _ text: String? = "", note: String? = nil)
-        -> CommandTable.Function
-    {
-        let reply = CephReport(value, text: text, note: note)
-        return .read { _, _ in CommandResult(reply) }
-    }
-
     private static let none = [JSONFields]()
     private static let emptyObject: JSONFields = [:]
 
-    struct Devices: ClusterCommand {
-        typealias Reply = CephReport
-        static let entry = CommandEntry(
-            "device ls", "`disk ls` shows the disks of OSDs.", isShown: false,
-            reply(none, "DEVICE  HOST:DEV  DAEMONS  WEAR  LIFE EXPECTANCY"))
+    struct Devices: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("device ls", "`disk ls` shows the disks of OSDs.", isShown: false)
+
+        func reply(_ view: ClusterView) -> CephReport {
+            CephReport(none, text: "DEVICE  HOST:DEV  DAEMONS  WEAR  LIFE EXPECTANCY")
+        }
     }
 
-    struct Services: ClusterCommand {
-        typealias Reply = CephReport
+    struct Services: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "service dump", "For scripts written for Ceph: see `service ls`.", isShown: false,
-            reply(["epoch": 1, "modified": CephFields.never, "services": emptyObject] as JSONFields, nil))
+            "service dump", "For scripts written for Ceph: see `service ls`.", isShown: false)
+
+        func reply(_ view: ClusterView) -> CephReport {
+            CephReport(["epoch": 1, "modified": CephFields.never, "services": emptyObject] as JSONFields)
+        }
     }
 
-    struct ServiceStatus: ClusterCommand {
-        typealias Reply = CephReport
+    struct ServiceStatus: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "service status", "For scripts written for Ceph: see `service ls`.", isShown: false,
-            reply(emptyObject, nil))
+            "service status", "For scripts written for Ceph: see `service ls`.", isShown: false)
+
+        func reply(_ view: ClusterView) -> CephReport { CephReport(emptyObject) }
     }
 
-    struct ManagerServices: ClusterCommand {
-        typealias Reply = CephReport
-        static let entry = CommandEntry(
-            "mgr services", "There is no manager.", isShown: false, reply(emptyObject, nil))
+    struct ManagerServices: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("mgr services", "There is no manager.", isShown: false)
+
+        func reply(_ view: ClusterView) -> CephReport { CephReport(emptyObject) }
     }
 
-    struct Progress: ClusterCommand {
-        typealias Reply = CephReport
+    struct Progress: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "progress", "For scripts written for Ceph: `status` shows the progress of recovery.", isShown: false,
-            reply(["completed": none, "events": none] as JSONFields, note: "Nothing in progress"))
+            "progress", "For scripts written for Ceph: `status` shows the progress of recovery.", isShown: false)
+
+        func reply(_ view: ClusterView) -> CephReport {
+            CephReport(["completed": none, "events": none] as JSONFields, text: "", note: "Nothing in progress")
+        }
     }
 
-    struct ProgressData: ClusterCommand {
-        typealias Reply = CephReport
+    struct ProgressData: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "progress json", "For scripts written for Ceph: `status` shows the progress of recovery.", isShown: false,
-            reply(["completed": none, "events": none] as JSONFields, nil))
+            "progress json", "For scripts written for Ceph: `status` shows the progress of recovery.", isShown: false)
+
+        func reply(_ view: ClusterView) -> CephReport { CephReport(["completed": none, "events": none] as JSONFields) }
     }
 
-    struct Telemetry: ClusterCommand {
-        typealias Reply = CephReport
+    struct Telemetry: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "telemetry status", "Nothing is reported to anybody.", aliases: ["off"], isShown: false,
-            reply(["enabled": false] as JSONFields, nil))
+            "telemetry status", "Nothing is reported to anybody.", aliases: ["off"], isShown: false)
+
+        func reply(_ view: ClusterView) -> CephReport { CephReport(["enabled": false] as JSONFields) }
     }
 
     // MARK: Features that Nacre lacks
 
-    struct Orchestrator: ClusterCommand {
+    struct Orchestrator: ClusterCommand, QueryHandler {
         static let entry = CommandEntry(
-            "orch", "There is no orchestrator: daemons are started as services.", isShown: false,
-            .read { _, _ throws(CommandFailure) in
-                throw CommandFailure(
-                    ENOENT, "No orchestrator configured: daemons run as services of their hosts, `node ls` shows where")
-            })
+            "orch", "There is no orchestrator: daemons are started as services.", isShown: false)
         @Argument(parsing: .allUnrecognized, help: "Ignored arguments.") var words: [String] = []
+        static let wire: WireFields = ["words": .unsent]
+
+        func answer(_ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            throw CommandFailure(
+                ENOENT, "No orchestrator configured: daemons run as services of their hosts, `node ls` shows where")
+        }
     }
 }

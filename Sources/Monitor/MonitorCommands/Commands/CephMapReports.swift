@@ -7,13 +7,11 @@ import Wire
 
 /// The machine-readable form of OSDs, pools and the CRUSH map, with the field names that Ceph's tools expect.
 enum CephMapReports {
-    static func dump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(CephReport(fields(view, arguments)))
-    }
+    static func dump(_ view: ClusterView, _ caller: Caller) -> CephReport { CephReport(fields(view, caller)) }
 
     /// The map. In the native format, the fields of earlier releases keep their meaning.
-    static func fields(_ view: ClusterView, _ arguments: CommandArguments) -> JSONFields {
-        let map = view.map, isForCeph = arguments.isOfCeph, format = AddressFormat(view, arguments)
+    static func fields(_ view: ClusterView, _ caller: Caller) -> JSONFields {
+        let map = view.map, isForCeph = caller.isOfCeph, format = AddressFormat(view, caller)
         var fields = JSONFields(OSDCommands.report(view))
         let ids = map.osds.keys.map(\.rawValue)
         let osds = map.osdsInOrder.map { Self.fields(of: $0.id, $0.record, format) }
@@ -94,26 +92,24 @@ enum CephMapReports {
 
     // MARK: OSDs
 
-    struct Info: ClusterCommand {
-        typealias Reply = CephReport
+    struct Info: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "osd info", "Show the entries of OSDs in the map.", isShown: false, script: CephFormat(.allOfCeph),
-            .read(info))
+            "osd info", "Show the entries of OSDs in the map.", isShown: false, script: CephFormat(.allOfCeph))
         @Argument(help: "A number, or osd.N. Default: all.") var osd: String?
-        var arguments: [String: String] { osd.map { ["ids": $0] } ?? [:] }
-    }
+        var caller = Caller()
+        static let wire: WireFields = ["osd": .nonEmpty("ids")]
 
-    static func info(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let format = AddressFormat(view, arguments)
-        guard arguments.optional("ids") != nil else {
-            let all = view.map.osdsInOrder
-            return CommandResult(
-                CephReport(
+        func reply(_ view: ClusterView) throws(CommandFailure) -> CephReport {
+            let format = AddressFormat(view, caller)
+            guard let osd else {
+                let all = view.map.osdsInOrder
+                return CephReport(
                     all.map { fields(of: $0.id, $0.record, format) },
-                    text: all.map { line(of: $0.id, $0.record, format) }.joined()))
+                    text: all.map { line(of: $0.id, $0.record, format) }.joined())
+            }
+            let id = try OSDID(only: osd), record = try view.map.existing(id)
+            return CephReport(fields(of: id, record, format), text: line(of: id, record, format))
         }
-        let id = try arguments.osd(), record = try view.map.existing(id)
-        return CommandResult(CephReport(fields(of: id, record, format), text: line(of: id, record, format)))
     }
 
     private static func fields(of id: OSDID, _ record: OSDRecord, _ format: AddressFormat) -> JSONFields {
@@ -150,13 +146,13 @@ enum CephMapReports {
     }
 
     /// The metadata of one OSD, or a list for all OSDs.
-    static func metadata(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let wanted = arguments.optional("ids") == nil ? nil : try arguments.osds()
-        let format = AddressFormat(view, arguments)
+    static func metadata(_ view: ClusterView, _ command: InventoryCommands.Metadata) throws(CommandFailure)
+        -> CephReport
+    {
+        let format = AddressFormat(view, command.caller)
         var found: [JSONFields] = []
-        for id in wanted ?? Array(view.map.osds.keys) {
-            let metadata = try InventoryCommands.metadata(of: id, view)
-            let nonce = view.map.osds[id]?.nonce ?? 0
+        for metadata in try command.reply(view) {
+            let nonce = view.map.osds[OSDID(metadata.id)]?.nonce ?? 0
             let front = format.withProtocol(metadata.frontAddr, nonce: nonce)
             let back = metadata.backAddr.map { format.withProtocol($0, nonce: nonce) }
             var fields = JSONFields(metadata)
@@ -170,23 +166,20 @@ enum CephMapReports {
             for (name, value) in more { fields[name] = value }
             found.append(fields)
         }
-        if found.count == 1, wanted != nil { return CommandResult(CephReport(found[0])) }
-        return CommandResult(CephReport(found))
+        return found.count == 1 && !command.osds.isEmpty ? CephReport(found[0]) : CephReport(found)
     }
 
-    static func findOSD(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let address = try InventoryCommands.osdLocation(view, arguments)
+    static func findOSD(_ view: ClusterView, _ command: InventoryCommands.Find) throws(CommandFailure) -> CephReport {
+        let address = try command.reply(view)
         var fields = JSONFields(address)
         let nonce = view.map.osds[OSDID(address.osd)]?.nonce ?? 0
         fields["addrs"] = CephStatusReports.addresses(address.addr, nonce: nonce)
-        return CommandResult(CephReport(fields))
+        return CephReport(fields)
     }
 
     // MARK: The CRUSH map
 
-    static func tunables(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(CephReport(tunables(of: view.map.crush)))
-    }
+    static func tunables(_ view: ClusterView, _: Caller) -> CephReport { CephReport(tunables(of: view.map.crush)) }
 
     /// The tunables, with the features that a client needs for them.
     private static func tunables(of crush: CRUSHMap) -> JSONFields {
@@ -208,37 +201,34 @@ enum CephMapReports {
         return fields
     }
 
-    struct CRUSHDump: ClusterCommand {
-        typealias Reply = CephReport
-        static let entry = CommandEntry("osd crush dump", "Show the whole CRUSH map as JSON.", .read(dumpCRUSHMap))
-    }
+    struct CRUSHDump: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("osd crush dump", "Show the whole CRUSH map as JSON.")
 
-    static func dumpCRUSHMap(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
-    {
-        let crush = view.map.crush
-        let devices = crush.devices.map {
-            ["id": $0.id.rawValue, "name": $0.name, "class": $0.deviceClass] as JSONFields
-        }
-        let types = crush.types.sorted { $0.key < $1.key }.map {
-            ["type_id": Int($0.key.rawValue), "name": $0.value] as JSONFields
-        }
-        let buckets = (crush.buckets + crush.shadowBuckets).map { bucket in
-            let items = bucket.items.enumerated().map { address, item in
-                ["id": item.id.rawValue, "weight": item.weight.rawValue, "pos": address] as JSONFields
+        func reply(_ view: ClusterView) -> CephReport {
+            let crush = view.map.crush
+            let devices = crush.devices.map {
+                ["id": $0.id.rawValue, "name": $0.name, "class": $0.deviceClass] as JSONFields
             }
-            return [
-                "id": bucket.id.rawValue, "name": crush.fullName(of: bucket),
-                "type_id": Int(bucket.type.rawValue), "type_name": crush.types[bucket.type] ?? "\(bucket.type)",
-                "weight": bucket.weight.rawValue, "alg": "\(bucket.kind)", "hash": "rjenkins1", "items": items,
-            ] as JSONFields
-        }
-        return CommandResult(
-            CephReport(
+            let types = crush.types.sorted { $0.key < $1.key }.map {
+                ["type_id": Int($0.key.rawValue), "name": $0.value] as JSONFields
+            }
+            let buckets = (crush.buckets + crush.shadowBuckets).map { bucket in
+                let items = bucket.items.enumerated().map { address, item in
+                    ["id": item.id.rawValue, "weight": item.weight.rawValue, "pos": address] as JSONFields
+                }
+                return [
+                    "id": bucket.id.rawValue, "name": crush.fullName(of: bucket),
+                    "type_id": Int(bucket.type.rawValue), "type_name": crush.types[bucket.type] ?? "\(bucket.type)",
+                    "weight": bucket.weight.rawValue, "alg": "\(bucket.kind)", "hash": "rjenkins1", "items": items,
+                ] as JSONFields
+            }
+            return CephReport(
                 [
                     "devices": devices, "types": types, "buckets": buckets,
                     "rules": JSONText(crush.rules.map { RuleCommands.report($0, crush) }),
                     "tunables": tunables(of: crush), "choose_args": [:] as JSONFields,
-                ] as JSONFields))
+                ] as JSONFields)
+        }
     }
 }
 

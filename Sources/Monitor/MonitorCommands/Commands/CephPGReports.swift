@@ -7,12 +7,12 @@ import Wire
 /// The machine-readable output of `pg …`: PGs, OSDs and pools, with the fields that Ceph's tools expect.
 enum CephPGReports {
     /// The parts of `pg dump` that can be requested.
-    enum Part: String, ExpressibleByArgument, CaseIterable {
+    enum Part: String, ExpressibleByArgument, CaseIterable, WireValue {
         case all, summary, sum, delta, pools, osds, pgs
         case brief = "pgs_brief"
     }
 
-    static func stat(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func stat(_ view: ClusterView, _ caller: Caller) -> CephReport {
         let counts = view.pgCounts
         let states = counts.pgsByState.map { ["name": $0.stateName, "num": $0.count] as JSONFields }
         let summary: JSONFields = [
@@ -20,16 +20,15 @@ enum CephPGReports {
             "total_bytes": counts.bytesTotal, "total_avail_bytes": counts.bytesAvail,
             "total_used_bytes": counts.bytesUsed, "total_used_raw_bytes": counts.bytesUsed,
         ]
-        var fields: JSONFields = arguments.isOfCeph ? [:] : JSONFields(counts)
+        var fields: JSONFields = caller.isOfCeph ? [:] : JSONFields(counts)
         fields["pg_ready"] = true
         fields["pg_summary"] = summary
-        return CommandResult(CephReport(fields))
+        return CephReport(fields)
     }
 
     /// In the native format, the text output is the usual one, and the JSON has additional fields.
-    static func dump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let dump = PGCommands.report(view)
-        let parts = (arguments.optional("what") ?? "").split(separator: " ").compactMap { Part(rawValue: String($0)) }
+    static func dump(_ view: ClusterView, _ command: PGCommands.Dump) -> CephReport {
+        let dump = command.reply(view), parts = command.parts
         let hasAll = parts.isEmpty || parts.contains(.all)
         func wants(_ part: Part) -> Bool { hasAll || parts.contains(part) }
         var fields: JSONFields = ["pg_ready": true]
@@ -43,9 +42,9 @@ enum CephPGReports {
             map["stamp"] = CephFields.time(view.wallSeconds)
             (map["last_osdmap_epoch"], map["last_pg_scan"]) = (view.map.epoch.rawValue, 0)
             (map["pg_stats_delta"], map["pool_statfs"]) = (CephFields.change, [Int]())
-            if arguments.isOfCeph { map["pg_stats"] = Self.fields(of: view.allStates, view) }
+            if command.caller.isOfCeph { map["pg_stats"] = Self.fields(of: view.allStates, view) }
             (map["osd_stats"], map["pool_stats"]) = (osds(view), pools(view))
-            if !arguments.isOfCeph { fields = JSONFields(dump) }
+            if !command.caller.isOfCeph { fields = JSONFields(dump) }
             fields["pg_ready"] = true
             fields["pg_map"] = map
             texts.append(dump.text)
@@ -61,12 +60,11 @@ enum CephPGReports {
         if wants(.summary) || wants(.sum), parts != [.brief] {
             texts.append("\(view.pgCounts.text)\n")
         }
-        let isPlain = !arguments.isOfCeph && hasAll
+        let isPlain = !command.caller.isOfCeph && hasAll
         let name = parts.isEmpty ? "all" : parts.map(\.rawValue).joined(separator: ",")
-        return CommandResult(
-            CephReport(
-                fields, text: isPlain ? dump.text : texts.joined(separator: "\n"),
-                note: isPlain ? nil : "dumped \(name)"))
+        return CephReport(
+            fields, text: isPlain ? dump.text : texts.joined(separator: "\n"),
+            note: isPlain ? nil : "dumped \(name)")
     }
 
     private static func briefFields(_ pg: PGDump.PG) -> JSONFields {
@@ -121,77 +119,72 @@ enum CephPGReports {
 
     /// `pg ls` and its variants. `nacre` builds these lists from `pg dump`, which monitors of all releases answer.
     /// Ceph's tools request them directly.
-    static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        var states = view.allStates
-        let filter = PGFilter((arguments.optional("states") ?? "").split(separator: " "))
-        if arguments.optional("poolstr") != nil {
-            let pool = try view.map.existingPool(arguments.name("poolstr")).id
-            states.removeAll { $0.id.pool != pool }
-        }
-        if arguments.optional("ids") != nil {
-            let osd = try arguments.osd()
-            _ = try view.map.existing(osd)
-            let leads = arguments.flag("primary")
-            states.removeAll {
-                leads ? $0.pg.placement.primary != osd : !$0.pg.placement.members.contains(osd)
+    struct ListQuery: ReportHandler {
+        var poolstr: Name?
+        var states: [String]
+        var osd: String?
+        var primary = false
+        static let wire: WireFields = ["poolstr": .nonEmpty, "states": .mayBeEmpty, "osd": .nonEmpty("ids")]
+
+        func reply(_ view: ClusterView) throws(CommandFailure) -> CephReport {
+            let filter = PGFilter(states)
+            var states = view.allStates
+            if let poolstr {
+                let pool = try view.map.existingPool(poolstr).id
+                states.removeAll { $0.id.pool != pool }
             }
-        }
-        states.removeAll { !filter.matches($0.name, inPool: $0.id.pool.rawValue) }
-        let dump = PGDump(epoch: view.map.epoch.rawValue, pgStats: states.map(PGCommands.entry), pgReady: true)
-        return CommandResult(
-            CephReport(
+            if let osd {
+                let osd = try OSDID(only: osd)
+                _ = try view.map.existing(osd)
+                states.removeAll { primary ? $0.pg.placement.primary != osd : !$0.pg.placement.members.contains(osd) }
+            }
+            states.removeAll { !filter.matches($0.name, inPool: $0.id.pool.rawValue) }
+            let dump = PGDump(epoch: view.map.epoch.rawValue, pgStats: states.map(PGCommands.entry), pgReady: true)
+            return CephReport(
                 ["pg_ready": true, "epoch": dump.epoch, "pg_stats": fields(of: states, view)] as JSONFields,
-                text: dump.listing))
+                text: dump.listing)
+        }
     }
 
-    struct List: ClusterCommand {
-        typealias Reply = CephReport
-        static let entry = CommandEntry("pg ls", "Show PGs with their objects.", .read(list))
+    struct List: ClusterCommand, CommandAlias {
+        typealias Handler = ListQuery
+        static let entry = CommandEntry("pg ls", "Show PGs with their objects.")
         @Argument(help: "The number of a pool, and states.") var states: [String] = []
-        var arguments: [String: String] { ["states": states.joined(separator: " ")] }
     }
 
-    struct ListByPool: ClusterCommand {
-        typealias Reply = CephReport
-        static let entry = CommandEntry("pg ls-by-pool", "Show the PGs of a pool.", .read(list))
+    struct ListByPool: ClusterCommand, CommandAlias {
+        typealias Handler = ListQuery
+        static let entry = CommandEntry("pg ls-by-pool", "Show the PGs of a pool.")
         @Argument(help: "The pool's name.") var poolstr: String
         @Argument(help: "States.") var states: [String] = []
-        var arguments: [String: String] { ["poolstr": poolstr, "states": states.joined(separator: " ")] }
     }
 
-    struct ListByOSD: ClusterCommand {
-        typealias Reply = CephReport
-        static let entry = CommandEntry("pg ls-by-osd", "Show the PGs that an OSD has copies of.", .read(list))
+    struct ListByOSD: ClusterCommand, CommandAlias {
+        typealias Handler = ListQuery
+        static let entry = CommandEntry("pg ls-by-osd", "Show the PGs that an OSD has copies of.")
         @Argument(help: "A number, or osd.N.") var osd: String
         @Argument(help: "The number of a pool, and states.") var states: [String] = []
-        var arguments: [String: String] { ["ids": osd, "states": states.joined(separator: " ")] }
     }
 
-    struct ListByPrimary: ClusterCommand {
-        typealias Reply = CephReport
-        static let entry = CommandEntry("pg ls-by-primary", "Show the PGs whose primary is an OSD.", .read(list))
+    struct ListByPrimary: ClusterCommand, CommandAlias {
+        typealias Handler = ListQuery
+        static let entry = CommandEntry("pg ls-by-primary", "Show the PGs whose primary is an OSD.")
         @Argument(help: "A number, or osd.N.") var osd: String
         @Argument(help: "The number of a pool, and states.") var states: [String] = []
-        var arguments: [String: String] {
-            ["ids": osd, "primary": "true", "states": states.joined(separator: " ")]
-        }
+        var primary = true
     }
 
     // MARK: Single PGs
 
-    struct Map: ClusterCommand {
-        typealias Reply = CephReport
-        static let entry = CommandEntry("pg map", "Show which OSDs a PG is on.", .read(mapPG))
+    struct Map: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("pg map", "Show which OSDs a PG is on.")
         @Argument(help: "The PG, such as 1.2f.") var pgid: String
-        var arguments: [String: String] { ["pgid": pgid] }
-    }
 
-    static func mapPG(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let pg = try arguments.pg(in: view.map)
-        let placement = view.map.placement(of: pg)
-        let (up, acting) = (placement.up.map(\.rawValue), placement.acting.map(\.rawValue))
-        return CommandResult(
-            CephReport(
+        func reply(_ view: ClusterView) throws(CommandFailure) -> CephReport {
+            let pg = try view.map.existingPG(pgid)
+            let placement = view.map.placement(of: pg)
+            let (up, acting) = (placement.up.map(\.rawValue), placement.acting.map(\.rawValue))
+            return CephReport(
                 [
                     "epoch": view.map.epoch.rawValue, "raw_pgid": pg.description, "pgid": pg.description,
                     "up": up,
@@ -200,99 +193,81 @@ enum CephPGReports {
                 text:
                     "osdmap e\(view.map.epoch) pg \(pg) (\(pg)) -> up \(TextFormat.osds(up)) "
                     + "acting \(TextFormat.osds(acting))"
-            ))
+            )
+        }
     }
 
-    struct Stuck: ClusterCommand {
-        typealias Reply = CephReport
+    struct Stuck: ClusterCommand, CommandAlias {
+        typealias Handler = StuckQuery
         static let entry = CommandEntry(
-            "pg dump_stuck", "Show PGs that are inactive, unclean, undersized or degraded.", aliases: ["dump-stuck"],
-            .read(listStuck))
+            "pg dump_stuck", "Show PGs that are inactive, unclean, undersized or degraded.", aliases: ["dump-stuck"])
         @Argument(help: "inactive, unclean, stale, undersized or degraded. Default: unclean.") var states: [String] = []
-        var arguments: [String: String] { states.isEmpty ? [:] : ["stuckops": states.joined(separator: " ")] }
+        static let wire: WireFields = ["states": .nonEmpty("stuckops")]
     }
 
-    static func listStuck(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let known = ["inactive", "unclean", "stale", "undersized", "degraded"]
-        // In Ceph, a numeric argument is the time after which a PG counts as stuck. Here a PG counts as stuck
-        // immediately.
-        let wanted = (arguments.optional("stuckops") ?? "unclean").split(separator: " ").map(String.init).filter {
-            Int($0) == nil
-        }
-        if let other = wanted.first(where: { !known.contains($0) }) {
-            throw CommandFailure(EINVAL, "'\(Text.short(other))' is not known: give \(known.joined(separator: ", "))")
-        }
-        let found = view.allStates.filter { pg in
-            let words = Set(pg.name.split(separator: "+").map(String.init))
-            return wanted.contains { name in
-                switch name {
-                case "inactive": !words.contains("active")
-                case "unclean": !words.contains("clean")
-                case "stale": words.contains("unknown")
-                default: words.contains(name)
+    struct StuckQuery: ReportHandler {
+        var stuckops: String?
+
+        func reply(_ view: ClusterView) throws(CommandFailure) -> CephReport {
+            let known = ["inactive", "unclean", "stale", "undersized", "degraded"]
+            // In Ceph, a numeric argument is the time after which a PG counts as stuck. Here a PG counts as stuck
+            // immediately.
+            let wanted = (stuckops ?? "unclean").split(separator: " ").map(String.init).filter {
+                Int($0) == nil
+            }
+            if let other = wanted.first(where: { !known.contains($0) }) {
+                throw CommandFailure(
+                    EINVAL, "'\(Text.short(other))' is not known: give \(known.joined(separator: ", "))")
+            }
+            let found = view.allStates.filter { pg in
+                let words = Set(pg.name.split(separator: "+").map(String.init))
+                return wanted.contains { name in
+                    switch name {
+                    case "inactive": !words.contains("active")
+                    case "unclean": !words.contains("clean")
+                    case "stale": words.contains("unknown")
+                    default: words.contains(name)
+                    }
                 }
             }
-        }
-        return CommandResult(
-            CephReport(
+            return CephReport(
                 ["pg_ready": true, "stuck_pg_stats": fields(of: found, view)] as JSONFields,
-                text: table(brief: found.map(PGCommands.entry)), note: "ok"))
+                text: table(brief: found.map(PGCommands.entry)), note: "ok")
+        }
     }
 
-    struct Prioritize: ClusterCommand {
-        typealias Reply = CephReport
+    struct Prioritize: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
             "pg force-recovery", "For scripts written for Ceph: PGs with the fewest copies always come first.",
-            aliases: ["force-backfill", "cancel-force-recovery", "cancel-force-backfill"], isShown: false,
-            .read(prioritize))
+            aliases: ["force-backfill", "cancel-force-recovery", "cancel-force-backfill"], isShown: false)
         @Argument(help: "PGs, such as 1.2f.") var pgids: [String]
-        var arguments: [String: String] { ["pgid": pgids.joined(separator: " ")] }
-    }
+        static let wire: WireFields = ["pgids": "pgid"]
 
-    static func prioritize(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        for argument in try arguments.required("pgid").split(separator: " ") {
-            _ = try CommandArguments.pg(String(argument), in: view.map)
-        }
-        return CommandResult(
-            CephReport(
+        func reply(_ view: ClusterView) throws(CommandFailure) -> CephReport {
+            for pgid in pgids { _ = try view.map.existingPG(pgid) }
+            return CephReport(
                 [:] as JSONFields, text: "", note: "the order stays: PGs with the fewest copies are recovered first"
-            ))
+            )
+        }
     }
 
-    struct Debug: ClusterCommand {
-        typealias Reply = CephReport
+    struct Debug: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "pg debug", "Check whether there are unfound objects, or degraded PGs.", isShown: false, .read(debug))
+            "pg debug", "Check whether there are unfound objects, or degraded PGs.", isShown: false)
         @Argument(help: "unfound_objects_exist or degraded_pgs_exist.") var question: String
-        var arguments: [String: String] { ["debugop": question] }
-    }
+        static let wire: WireFields = ["question": "debugop"]
 
-    static func debug(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let query = try arguments.required("debugop"), isTrue: Bool
-        switch query {
-        case "unfound_objects_exist": isTrue = view.dataCounts.counts.unfound > 0
-        case "degraded_pgs_exist": isTrue = view.allStates.contains(where: \.isDegraded)
-        default:
-            throw CommandFailure(
-                EINVAL, "'\(Text.short(query))' is not known: give unfound_objects_exist or degraded_pgs_exist")
+        func reply(_ view: ClusterView) throws(CommandFailure) -> CephReport {
+            let isTrue: Bool
+            switch question {
+            case "unfound_objects_exist": isTrue = view.dataCounts.counts.unfound > 0
+            case "degraded_pgs_exist": isTrue = view.allStates.contains(where: \.isDegraded)
+            default:
+                throw CommandFailure(
+                    EINVAL, "'\(Text.short(question))' is not known: give unfound_objects_exist or degraded_pgs_exist")
+            }
+            return CephReport(isTrue, text: isTrue ? "TRUE" : "FALSE")
         }
-        return CommandResult(CephReport(isTrue, text: isTrue ? "TRUE" : "FALSE"))
-    }
-}
-
-extension CommandArguments {
-    /// The PG of the argument `pgid`.
-    func pg(in map: OSDMap) throws(CommandFailure) -> PGID { try Self.pg(required("pgid"), in: map) }
-
-    static func pg(_ text: String, in map: OSDMap) throws(CommandFailure) -> PGID {
-        guard let pg = PGID(text) else {
-            throw CommandFailure(
-                EINVAL, "'\(Text.short(text))' is no placement group: give POOL-ID.NUMBER, such as 1.2f")
-        }
-        guard let pool = map.pools[pg.pool], pg.seed < pool.groupCount else {
-            throw CommandFailure(ENOENT, "pg '\(pg)' does not exist: `pg ls` lists those that do")
-        }
-        return pg
     }
 }
 

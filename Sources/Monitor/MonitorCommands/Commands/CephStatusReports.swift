@@ -6,9 +6,9 @@ import Wire
 /// The additional JSON fields of `status`, `df` and other cluster-wide reports. They are where tools for Ceph look for
 /// them.
 enum CephStatusReports {
-    static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func status(_ view: ClusterView, _ caller: Caller) -> CephReport {
         let quorum = view.quorumReport
-        let format = AddressFormat(view, arguments)
+        let format = AddressFormat(view, caller)
         var summary = view.monitors
         for index in summary.mons.indices {
             summary.mons[index].addr = format.plainAddress(format.monitor(summary.mons[index].addr))
@@ -16,21 +16,20 @@ enum CephStatusReports {
         var monitors = JSONFields(summary)
         monitors["epoch"] = view.map.epoch.rawValue
         monitors["min_mon_release_name"] = CephRelease.name
-        return CommandResult(
-            CephReport(
-                [
-                    "fsid": view.map.cluster.description, "health": JSONText(view.health),
-                    "election_epoch": view.map.epoch.rawValue, "quorum": quorum.quorum,
-                    "quorum_names": quorum.quorumNames, "quorum_leader_name": quorum.quorumLeaderName,
-                    "quorum_age": view.quorumAge, "monmap": monitors, "osdmap": osds(view),
-                    "pgmap": pgs(view, arguments),
-                    "fsmap": FileSystemReports.summary(view),
-                    "mgrmap": CephDaemonReports.managers(view, format),
-                    "servicemap": [
-                        "epoch": 1, "modified": CephFields.never, "services": [:] as JSONFields,
-                    ] as JSONFields,
-                    "progress_events": [:] as JSONFields, "gateways": JSONFields(view.gatewayCounts),
-                ] as JSONFields))
+        return CephReport(
+            [
+                "fsid": view.map.cluster.description, "health": JSONText(view.health),
+                "election_epoch": view.map.epoch.rawValue, "quorum": quorum.quorum,
+                "quorum_names": quorum.quorumNames, "quorum_leader_name": quorum.quorumLeaderName,
+                "quorum_age": view.quorumAge, "monmap": monitors, "osdmap": osds(view),
+                "pgmap": pgs(view, caller),
+                "fsmap": FileSystemReports.summary(view),
+                "mgrmap": CephDaemonReports.managers(view, format),
+                "servicemap": [
+                    "epoch": 1, "modified": CephFields.never, "services": [:] as JSONFields,
+                ] as JSONFields,
+                "progress_events": [:] as JSONFields, "gateways": JSONFields(view.gatewayCounts),
+            ] as JSONFields)
     }
 
     private static func osds(_ view: ClusterView) -> JSONFields {
@@ -41,13 +40,11 @@ enum CephStatusReports {
         return osds
     }
 
-    static func osdStat(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(CephReport(osds(view)))
-    }
+    static func osdStat(_ view: ClusterView, _: Caller) -> CephReport { CephReport(osds(view)) }
 
-    private static func pgs(_ view: ClusterView, _ arguments: CommandArguments) -> JSONFields {
+    private static func pgs(_ view: ClusterView, _ caller: Caller) -> JSONFields {
         let counts = view.pgCounts, data = counts.data
-        guard arguments.isOfCeph else { return JSONFields(counts) }
+        guard caller.isOfCeph else { return JSONFields(counts) }
         // Fields that are 0 are omitted, so that tools show nothing for them.
         func nonZero(_ value: UInt64?) -> UInt64? { value == 0 ? nil : value }
         func nonZero(_ value: Double) -> Double? { value == 0 ? nil : value }
@@ -84,10 +81,9 @@ enum CephStatusReports {
 
     // MARK: Monitors
 
-    static func monitorStat(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
-    {
+    static func monitorStat(_ view: ClusterView, _ caller: Caller) -> CephReport {
         let report = view.quorumReport
-        let format = AddressFormat(view, arguments), present = report.mons.filter(\.isHere)
+        let format = AddressFormat(view, caller), present = report.mons.filter(\.isHere)
         let here = present.map { ["rank": $0.rank, "name": $0.name] as JSONFields }
         let fields: JSONFields = [
             "epoch": view.map.epoch.rawValue, "min_mon_release_name": CephRelease.name, "num_mons": report.mons.count,
@@ -101,7 +97,7 @@ enum CephStatusReports {
         let text =
             "e\(report.epoch): \(report.mons.count) mons at {\(addresses)}, election epoch \(report.epoch), "
             + "leader \(leader) \(report.quorumLeaderName), quorum \(ranks) \(names)\n"
-        return CommandResult(CephReport(fields, text: text))
+        return CephReport(fields, text: text)
     }
 
     static func monitorMap(_ view: ClusterView, _ format: AddressFormat) -> JSONFields {
@@ -125,31 +121,27 @@ enum CephStatusReports {
         return known.with(CephFields.monitors)
     }
 
-    static func monitorDump(
-        _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        try MonCommands.checkEpoch(view, arguments)
-        let format = AddressFormat(view, arguments), report = view.quorumReport
+    static func monitorDump(_ view: ClusterView, _ command: MonCommands.Dump) throws(CommandFailure) -> CephReport {
+        let format = AddressFormat(view, command.caller), report = try command.reply(view)
         var lines = [
             "epoch \(report.epoch)", "fsid \(report.fsid)", "last_changed \(CephFields.never)",
             "created \(CephFields.never)", "min_mon_release \(CephRelease.major) (\(CephRelease.name))",
             "election_strategy: 1",
         ]
         lines += report.mons.map { "\($0.rank): \(format.withProtocol(format.monitor($0.addr))) mon.\($0.name)" }
-        return CommandResult(CephReport(monitorMap(view, format), text: lines.joined(separator: "\n") + "\n"))
+        return CephReport(monitorMap(view, format), text: lines.joined(separator: "\n") + "\n")
     }
 
-    static func quorum(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func quorum(_ view: ClusterView, _ caller: Caller) -> CephReport {
         let report = view.quorumReport
-        return CommandResult(
-            CephReport(
-                [
-                    "election_epoch": report.epoch, "quorum": report.quorum, "quorum_names": report.quorumNames,
-                    "quorum_leader_name": report.quorumLeaderName, "quorum_age": view.quorumAge,
-                    "features": [
-                        "quorum_con": "\(CephFields.features)", "quorum_mon": CephFields.monitorFeatures,
-                    ] as JSONFields, "monmap": monitorMap(view, AddressFormat(view, arguments)),
-                ] as JSONFields))
+        return CephReport(
+            [
+                "election_epoch": report.epoch, "quorum": report.quorum, "quorum_names": report.quorumNames,
+                "quorum_leader_name": report.quorumLeaderName, "quorum_age": view.quorumAge,
+                "features": [
+                    "quorum_con": "\(CephFields.features)", "quorum_mon": CephFields.monitorFeatures,
+                ] as JSONFields, "monmap": monitorMap(view, AddressFormat(view, caller)),
+            ] as JSONFields)
     }
 
     /// An address in Ceph's form: a list, with the protocol and a nonce that distinguishes incarnations of a daemon.
@@ -161,24 +153,29 @@ enum CephStatusReports {
     // MARK: Versions
 
     /// The number of daemons that run each version, by type of daemon.
-    static func versions(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let counts = view.versionCounts
-        func fields(_ counts: [String: Int]) -> JSONFields {
-            var fields: JSONFields = [:]
-            for (release, count) in counts.sorted(by: { $0.key < $1.key }) { fields[CephRelease.line(release)] = count }
-            return fields
-        }
-        switch arguments.optional("sort") {
-        case "osd": return CommandResult(CephReport(fields(counts.osd)))
-        case "mon", "mgr": return CommandResult(CephReport(fields(counts.mon)))
-        default: break
-        }
-        return CommandResult(
-            CephReport(
+    struct VersionQuery: ReportHandler {
+        var sort: String?
+
+        func reply(_ view: ClusterView) -> CephReport {
+            let counts = view.versionCounts
+            func fields(_ counts: [String: Int]) -> JSONFields {
+                var fields: JSONFields = [:]
+                for (release, count) in counts.sorted(by: { $0.key < $1.key }) {
+                    fields[CephRelease.line(release)] = count
+                }
+                return fields
+            }
+            switch sort {
+            case "osd": return CephReport(fields(counts.osd))
+            case "mon", "mgr": return CephReport(fields(counts.mon))
+            default: break
+            }
+            return CephReport(
                 [
                     "mon": fields(counts.mon), "mgr": fields(counts.mon), "osd": fields(counts.osd),
                     "mds": [:] as JSONFields, "overall": fields(counts.overall),
-                ] as JSONFields))
+                ] as JSONFields)
+        }
     }
 }
 

@@ -6,18 +6,22 @@ import Wire
 /// The queries of `ceph tell` and `ceph daemon`. The monitors know the answers, so the client does not connect to the
 /// daemon.
 enum CephTellReports {
-    static func query(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let who = try arguments.required("who")
-        let words = try arguments.required("args").split(separator: " ").map(String.init)
-        let names = try daemons(who, view)
-        var replies: [(name: String, value: any JSONPart)] = []
-        let format = AddressFormat(view, arguments)
-        for name in names { replies.append((name, try reply(words, of: name, view, format))) }
-        if names.count == 1, !who.hasSuffix("*"), let only = replies.first {
-            return CommandResult(CephReport(JSONText(json: only.value.json)))
+    struct Query: ReportHandler {
+        var who: String
+        var args: [String]
+        var caller = Caller()
+
+        func reply(_ view: ClusterView) throws(CommandFailure) -> CephReport {
+            let names = try daemons(who, view)
+            var replies: [(name: String, value: any JSONPart)] = []
+            let format = AddressFormat(view, caller)
+            for name in names { replies.append((name, try daemonReply(args, of: name, view, format))) }
+            if names.count == 1, !who.hasSuffix("*"), let only = replies.first {
+                return CephReport(JSONText(json: only.value.json))
+            }
+            let text = replies.map { "\($0.name): \(CephReport(JSONText(json: $0.value.json)).pretty)\n" }.joined()
+            return CephReport(JSONFields(replies.map { ($0.name, $0.value) }), text: text)
         }
-        let text = replies.map { "\($0.name): \(CephReport(JSONText(json: $0.value.json)).pretty)\n" }.joined()
-        return CommandResult(CephReport(JSONFields(replies.map { ($0.name, $0.value) }), text: text))
     }
 
     /// The daemons that a name refers to, such as `osd.3` or `osd.*`.
@@ -31,10 +35,10 @@ enum CephTellReports {
         return found
     }
 
-    private static func reply(
+    private static func daemonReply(
         _ words: [String], of name: String, _ view: ClusterView, _ format: AddressFormat
     ) throws(CommandFailure) -> any JSONPart {
-        let osd = try? CommandArguments.osd(name)
+        let osd = try? OSDID(typed: name)
         switch words.joined(separator: " ") {
         // The client has already applied the options, and only needs a reply in Ceph's format.
         case "injectargs": return [:] as JSONFields

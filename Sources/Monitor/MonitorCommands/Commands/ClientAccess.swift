@@ -9,13 +9,15 @@ enum ClientAccess {
     private static let mostNames = 5
 
     /// Answers an `AccessQuery`. Clients without a key may do everything.
-    static func query(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        guard let query = try? AccessQuery(json: arguments.input) else {
-            throw CommandFailure(EINVAL, "the query of clients' access cannot be read")
-        }
-        let names = Set(query.clients)
-        return CommandResult(
-            view.clientsWithKeys().filter { client in
+    struct Query: ReportHandler {
+        var input = CommandInput()
+
+        func reply(_ view: ClusterView) throws(CommandFailure) -> [AccessQuery.Client] {
+            guard let query = try? AccessQuery(json: input.bytes) else {
+                throw CommandFailure(EINVAL, "the query of clients' access cannot be read")
+            }
+            let names = Set(query.clients)
+            return view.clientsWithKeys().filter { client in
                 guard names.contains(client.name) else { return false }
                 let capabilities = view.records.capabilities(ofEntity: client.entity)
                 func rights(on object: AccessQuery.Object) -> OSDRights {
@@ -27,7 +29,8 @@ enum ClientAccess {
                             all, on: prefix + object.name.utf8))
                 }
                 return query.future.contains { !rights(on: $0).isSuperset(of: rights(on: query.present)) }
-            })
+            }
+        }
     }
 
     /// A line for each key of connected clients that may do less in a pool after a command.

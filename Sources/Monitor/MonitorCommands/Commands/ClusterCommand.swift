@@ -3,14 +3,10 @@ import Wire
 
 /// A command that administrators type and a monitor executes. One type defines all of it: words, help, arguments, the
 /// handler, and the text form of the reply. The command line and the monitor's dispatch table are both built from these
-/// types, so a new command only has to be added to `ClusterCommands`.
-package protocol ClusterCommand: ParsableArguments, SendableMetatype {
-    /// The report that is returned in addition to the message.
-    associatedtype Reply: Report = NoReport
-    /// The command's words, help and handler.
+/// types, so a new command only has to be added to `ClusterCommands`. Each is also one of the kinds of
+/// `CommandHandler`, which says how it is answered.
+package protocol ClusterCommand: ParsableArguments, CommandHandler {
     static var entry: CommandEntry { get }
-    /// The parsed arguments, under the names that the handler uses.
-    var arguments: [String: String] { get throws }
     /// What kind of file the command takes as input; nil for a command that takes none.
     static var inputKind: String? { get }
     /// True if the reply contains keys, so an output file must be readable by its owner only.
@@ -22,7 +18,8 @@ package protocol ClusterCommand: ParsableArguments, SendableMetatype {
 }
 
 extension ClusterCommand {
-    var arguments: [String: String] { [:] }
+    /// Whether the command changes the cluster's state.
+    package static var changes: Bool { if case .change = function { true } else { false } }
     package static var inputKind: String? { nil }
     package var isSecret: Bool { false }
     package var endsLine: Bool { true }
@@ -32,7 +29,7 @@ extension ClusterCommand where Reply: ReadableReport {
     package func text(_ reply: Reply) -> String { reply.text }
 }
 
-/// The words, the help and the handler of a command.
+/// The words and the help of a command.
 package struct CommandEntry: Sendable {
     /// The words that are typed.
     package let words: String
@@ -52,14 +49,13 @@ package struct CommandEntry: Sendable {
     package let root: String
     /// False for commands that only scripts for Ceph use: help omits them.
     package let isShown: Bool
-    let function: CommandTable.Function
     /// The command's output form for scripts written for Ceph, if it has a separate one.
     let script: CephFormat?
 
     /// `wireCommand` is for a command that is an alias of an existing one, which all monitors know.
     init(
         _ words: String, _ help: String, discussion: String = "", aliases: [String] = [], wireCommand: String? = nil,
-        root: String = "report", isShown: Bool = true, script: CephFormat? = nil, _ function: CommandTable.Function
+        root: String = "report", isShown: Bool = true, script: CephFormat? = nil
     ) {
         let parts = words.split(separator: " ")
         self.words = words
@@ -72,23 +68,14 @@ package struct CommandEntry: Sendable {
         self.root = root
         self.isShown = isShown
         self.script = script
-        self.function = function
     }
 
     /// The argument that asks the monitor for `program`'s output format; nil if the reply is the same for all programs.
     package func outputFormat(for program: String, isOfCeph: Bool, isForPeople: Bool) -> String? {
         guard script?.isFor(ceph: isOfCeph, program: !isForPeople) == true else { return nil }
-        return program + (isForPeople ? "" : CommandArguments.programSuffix)
+        return program + (isForPeople ? "" : Caller.programSuffix)
     }
-
-    /// Whether the command changes the cluster's state.
-    package var changes: Bool { if case .change = function { true } else { false } }
 
     /// The command's words, and those of each alias.
     var spellings: [String] { [words] + aliases.map { group.isEmpty ? $0 : "\(group) \($0)" } }
-}
-
-/// The report of commands that return only a message.
-package struct NoReport: ReadableReport {
-    package var text: String { "" }
 }

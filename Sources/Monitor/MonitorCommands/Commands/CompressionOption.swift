@@ -9,7 +9,7 @@ enum CompressionOption: String, CaseIterable {
     case ratio = "compression_required_ratio"
 
     private static let scale = Double(CompressionPolicy.millionths.upperBound)
-    /// A unit of 16 blocks takes at least one.
+    /// A unit of 16 blocks compresses to no less than one block.
     private static let lowestRatio = 1.0 / 16
 
     func text(in settings: PoolCompression) -> String {

@@ -2,29 +2,28 @@ import Wire
 
 /// `service ls`: the gateways and services that report to the monitors.
 enum DaemonCommands {
-    struct List: ClusterCommand {
-        typealias Reply = CephReport
+    struct List: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "service ls", "Show the running gateways and services, their oldest requests and their jobs.", .read(list))
-    }
+            "service ls", "Show the running gateways and services, their oldest requests and their jobs.")
 
-    static func list(_ view: ClusterView, _ arguments: CommandArguments) -> CommandResult {
-        let reports = view.daemonReports
-        let table = TextFormat.table(
-            [("KIND", .left), ("NAME", .left), ("WAITS", .right), ("JOBS", .left)],
-            reports.map { report in
-                // Each mirrored pool has several jobs.
-                let visible = report.jobs.enumerated().filter { $0 < 4 || $1.failure != nil }.map(\.element)
-                let more = visible.count < report.jobs.count ? " and \(report.jobs.count - visible.count) more" : ""
-                let jobs = visible.map { job in
-                    job.name + (job.failure != nil ? " (fails)" : (job.runningSeconds ?? 0) > 0 ? " (runs)" : "")
-                }
-                return [
-                    report.kind, report.name, report.wait.map { "\($0.seconds) s" } ?? "-",
-                    jobs.joined(separator: ", ") + more,
-                ]
-            })
-        return CommandResult(CephReport(reports.map { JSONText($0) }, text: table))
+        func reply(_ view: ClusterView) -> CephReport {
+            let reports = view.daemonReports
+            let table = TextFormat.table(
+                [("KIND", .left), ("NAME", .left), ("WAITS", .right), ("JOBS", .left)],
+                reports.map { report in
+                    // Each mirrored pool has several jobs.
+                    let visible = report.jobs.enumerated().filter { $0 < 4 || $1.failure != nil }.map(\.element)
+                    let more = visible.count < report.jobs.count ? " and \(report.jobs.count - visible.count) more" : ""
+                    let jobs = visible.map { job in
+                        job.name + (job.failure != nil ? " (fails)" : (job.runningSeconds ?? 0) > 0 ? " (runs)" : "")
+                    }
+                    return [
+                        report.kind, report.name, report.wait.map { "\($0.seconds) s" } ?? "-",
+                        jobs.joined(separator: ", ") + more,
+                    ]
+                })
+            return CephReport(reports.map { JSONText($0) }, text: table)
+        }
     }
 }
 

@@ -7,67 +7,70 @@ import Wire
 
 /// The monitors' part of `nacre disk …`.
 enum DiskCommands {
-    struct List: ClusterCommand {
-        typealias Reply = [DiskLine]
+    struct List: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
             "disk ls", "Show the disks of all OSDs, with their space, model, serial number and health.",
-            aliases: ["list"],
-            .read(list))
+            aliases: ["list"])
         @Argument(help: "Only the disks of this host.") var host: String?
-        var arguments: [String: String] { host.map { ["host": $0] } ?? [:] }
+        static let wire: WireFields = ["host": .nonEmpty]
         func text(_ disks: [DiskLine]) -> String { disks.table }
-    }
 
-    static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let osds =
-            arguments.optional("host") == nil ? view.map.osds.keys.sorted() : try view.existingHost(arguments).osds
-        return CommandResult(osds.compactMap(view.diskLine).sorted { ($0.host, $0.osd) < ($1.host, $1.osd) })
+        func reply(_ view: ClusterView) throws(CommandFailure) -> [DiskLine] {
+            let osds = if let host { try view.existingHost(host).osds } else { view.map.osds.keys.sorted() }
+            return osds.compactMap(view.diskLine).sorted { ($0.host, $0.osd) < ($1.host, $1.osd) }
+        }
     }
 
     /// Stores a host's report on the drive of an OSD. The input is a `DriveReport`.
-    static func storeDriveReport(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        try draft.require(.diskHealth)
-        let osd = try arguments.osd()
-        // The number may belong to another disk by now.
-        guard try draft.map.existing(osd).uuid == UniqueID(try arguments.required("uuid")) else {
-            throw CommandFailure(ENOENT, "\(osd) is on another disk")
+    struct ReceiveReport: ChangeHandler {
+        var osd: String
+        var uuid: String
+        var input = CommandInput()
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            try draft.require(.diskHealth)
+            let osd = try OSDID(only: osd)
+            // The number may belong to another disk by now.
+            guard try draft.map.existing(osd).uuid == UniqueID(uuid) else {
+                throw CommandFailure(ENOENT, "\(osd) is on another disk")
+            }
+            guard var drive = try? DriveReport(json: input.bytes) else {
+                throw CommandFailure(EINVAL, "the report of the disk cannot be read")
+            }
+            (drive.model, drive.serial) = (drive.model.map { Text.short($0) }, drive.serial.map { Text.short($0) })
+            // A failing drive may stop answering queries, so keep the values that it reported earlier.
+            let known = draft.records.drive(of: osd)
+            if drive != known, drive.serial != nil || known?.serial == nil {
+                draft.setRecord(MonitorRecords.driveKey(osd), to: drive.json())
+            }
+            return ""
         }
-        guard var drive = try? DriveReport(json: arguments.input) else {
-            throw CommandFailure(EINVAL, "the report of the disk cannot be read")
-        }
-        (drive.model, drive.serial) = (drive.model.map { Text.short($0) }, drive.serial.map { Text.short($0) })
-        // A failing drive may stop answering queries, so keep the values that it reported earlier.
-        let known = draft.records.drive(of: osd)
-        if drive != known, drive.serial != nil || known?.serial == nil {
-            draft.setRecord(MonitorRecords.driveKey(osd), to: drive.json())
-        }
-        return CommandResult("")
     }
 
     /// Moves all data off OSDs for good, unless the others cannot hold it. Their weight becomes 0, too. Otherwise their
     /// removal would change the weight of their host, and move data again.
-    static func drain(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let osds = try arguments.osds(), names = osds.map(\.description).joined(separator: ", ")
-        var crush = draft.map.crush
-        for osd in osds {
-            var record = try draft.map.existing(osd)
-            (record.reweight, record.keptReweight) = (0, nil)
-            if record != draft.map.osds[osd] { draft.set(osd, record) }
-            do throws(CRUSHError) { if crush.contains(osd) { try crush.reweight(osd, to: .zero) } } catch {
-                throw CommandFailure(EINVAL, "\(osd) cannot be drained: \(error)")
+    struct Drain: ChangeHandler {
+        var osds: [String]
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let osds = try OSDID.list(osds), names = osds.map(\.description).joined(separator: ", ")
+            var crush = draft.map.crush
+            for osd in osds {
+                var record = try draft.map.existing(osd)
+                (record.reweight, record.keptReweight) = (0, nil)
+                if record != draft.map.osds[osd] { draft.set(osd, record) }
+                do throws(CRUSHError) { if crush.contains(osd) { try crush.reweight(osd, to: .zero) } } catch {
+                    throw CommandFailure(EINVAL, "\(osd) cannot be drained: \(error)")
+                }
             }
+            let remaining = DrainCapacity(
+                without: Set(osds), called: names,
+                remedy: "add a disk of a similar size first, or use `nacre disk replace`", crush: crush, view)
+            try remaining.requireDownOSDsReplaceable()
+            try remaining.requireEnoughCapacity()
+            draft.setCRUSH(crush)
+            return "marked out \(names)"
         }
-        let remaining = DrainCapacity(
-            without: Set(osds), called: names,
-            remedy: "add a disk of a similar size first, or use `nacre disk replace`", crush: crush, view)
-        try remaining.requireDownOSDsReplaceable()
-        try remaining.requireEnoughCapacity()
-        draft.setCRUSH(crush)
-        return CommandResult("marked out \(names)")
     }
 }
 

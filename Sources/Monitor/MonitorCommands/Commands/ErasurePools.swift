@@ -7,13 +7,13 @@ import Wire
 /// The parts of `osd pool …` and `osd crush rule …` that only erasure-coded pools have.
 enum ErasurePools {
     /// The code of a new pool, from the profile that the command names.
-    static func scheme(_ draft: MapDraft, _ arguments: CommandArguments) throws(CommandFailure) -> ErasureScheme {
+    static func scheme(for command: PoolCommands.Create, _ draft: MapDraft) throws(CommandFailure) -> ErasureScheme {
         try draft.require(.erasureCoding, for: "an erasure-coded pool")
-        let name = arguments.optional("erasure_code_profile") ?? ErasureProfile.defaultName
+        let name = command.erasureCodeProfile ?? ErasureProfile.defaultName
         let profile = try draft.records.existingProfile(name)
         let scheme = ErasureScheme(
             dataShards: profile.dataShards, parityShards: profile.parityShards, profile: Name(name))
-        if let size = arguments.optional("size"), Int(size) != scheme.positions {
+        if let size = command.size, Int(size.text) != scheme.positions {
             throw CommandFailure(
                 EINVAL, "the size of this pool is k+m = \(scheme.positions): leave out --size, or use another profile")
         }
@@ -22,21 +22,25 @@ enum ErasurePools {
 
     // MARK: Rules
 
-    struct CreateRule: ClusterCommand {
+    struct CreateRule: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
-            "osd crush rule create-erasure", "Create a rule for erasure-coded pools from a profile.",
-            .change(createRule))
+            "osd crush rule create-erasure", "Create a rule for erasure-coded pools from a profile.")
         @Argument(help: "Its name.") var name: String
         @Argument(help: "The profile that has the root, the failure domain and the class.") var profile: String?
-        var arguments: [String: String] { ["name": name, "profile": profile ?? ErasureProfile.defaultName] }
-    }
+        static let wire: WireFields = ["profile": .nonEmpty]
 
-    static func createRule(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let name = try arguments.required("name"), isNew = draft.map.crush.rule(named: name) == nil
-        _ = try ensureRule(named: name, for: arguments.required("profile"), &draft)
-        return CommandResult("rule '\(name)' \(isNew ? "created" : "already exists")")
+        var arguments: [String: String] {
+            get throws {
+                try encodedProperties().merging(["profile": ErasureProfile.defaultName]) { given, _ in given }
+            }
+        }
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            guard let profile else { throw .missing("profile") }
+            let isNew = draft.map.crush.rule(named: name) == nil
+            _ = try ensureRule(named: name, for: profile, &draft)
+            return "rule '\(name)' \(isNew ? "created" : "already exists")"
+        }
     }
 
     /// Adds the rule of a new pool, which gets the pool's name.
@@ -128,7 +132,7 @@ enum ErasurePools {
         } else if PoolOptions.normalizedBoolean(value) != "true" {
             throw CommandFailure(EINVAL, "\(variable) is '\(Text.short(value))': it is always true")
         }
-        return CommandResult("set pool '\(pool.name)' \(variable) to \(Text.short(value))")
+        return "set pool '\(pool.name)' \(variable) to \(Text.short(value))"
     }
 
     static func notApplicableError(_ variable: String, to pool: Pool, _ errno: Int32) -> CommandFailure {

@@ -12,7 +12,7 @@ enum FlagCommands {
 
     private static let known = MapFlags.settable.map(\.word).joined(separator: ", ")
 
-    struct SetFlag: ClusterCommand {
+    struct SetFlag: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
             "osd set", "Set a flag for the whole cluster, such as noout.",
             discussion: """
@@ -20,66 +20,62 @@ enum FlagCommands {
                 noout: OSDs that are down for long stay in. noin: new OSDs stay out. norecover, nobackfill, \
                 norebalance: copies are not recovered, backfilled or moved. noscrub, nodeep-scrub: no scheduled \
                 scrubs. noautoscale: no automatic pg_num.
-                """, .change(setFlag))
+                """)
         @Argument(help: ArgumentHelp("One of \(known).")) var flag: String
-        var arguments: [String: String] { ["key": flag] }
+        static let wire: WireFields = ["flag": "key"]
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            try set(flag, &draft)
+        }
     }
 
-    static func setFlag(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        if let reason = Self.ineffectiveFlags[try arguments.required("key")] {
-            return CommandResult("\(try arguments.required("key")) has no effect: \(reason)")
-        }
-        let flags = try flags(arguments)
+    static func set(_ flag: String, _ draft: inout MapDraft) throws(CommandFailure) -> CommandResult {
+        if let reason = ineffectiveFlags[flag] { return "\(flag) has no effect: \(reason)" }
+        let flags = try flags(named: flag)
         if flags == .noAutoscale { try draft.require(.autoscaleFlag, for: "the flag noautoscale") }
         if !draft.map.flags.isSuperset(of: flags) { draft.set(draft.map.flags.union(flags)) }
-        return CommandResult("\(flags.words.joined(separator: ",")) is set")
+        return "\(flags.words.joined(separator: ",")) is set"
     }
 
-    struct UnsetFlag: ClusterCommand {
-        static let entry = CommandEntry("osd unset", "Remove a flag that `osd set` has set.", .change(unsetFlag))
+    struct UnsetFlag: ClusterCommand, ChangeHandler {
+        static let entry = CommandEntry("osd unset", "Remove a flag that `osd set` has set.")
         @Argument(help: ArgumentHelp("One of \(known).")) var flag: String
-        var arguments: [String: String] { ["key": flag] }
-    }
+        static let wire: WireFields = ["flag": "key"]
 
-    static func unsetFlag(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        if let argument = arguments.optional("key"), Self.ineffectiveFlags[argument] != nil {
-            return CommandResult("\(argument) is unset")
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            if ineffectiveFlags[flag] != nil { return "\(flag) is unset" }
+            // Health shows `pause` under these names.
+            let isPause = ["pauserd", "pausewr", "pauserd,pausewr"].contains(flag)
+            let flags = isPause ? .pause : try flags(named: flag)
+            if !draft.map.flags.isDisjoint(with: flags) { draft.set(draft.map.flags.subtracting(flags)) }
+            return "\(flags.words.joined(separator: ",")) is unset"
         }
-        // Health shows `pause` under these names.
-        let isPause = ["pauserd", "pausewr", "pauserd,pausewr"].contains(arguments.optional("key"))
-        let flags = isPause ? .pause : try flags(arguments)
-        if !draft.map.flags.isDisjoint(with: flags) { draft.set(draft.map.flags.subtracting(flags)) }
-        return CommandResult("\(flags.words.joined(separator: ",")) is unset")
     }
 
-    struct UnsetPoolFlag: ClusterCommand {
+    struct UnsetPoolFlag: ClusterCommand, CommandAlias {
+        typealias Handler = UnsetFlag
         static let entry = CommandEntry(
-            "osd pool unset", "The same as `osd unset noautoscale`.", wireCommand: "osd unset", .change(unsetFlag))
-        enum FlagName: String, CaseIterable, ExpressibleByArgument { case noautoscale }
+            "osd pool unset", "The same as `osd unset noautoscale`.", wireCommand: "osd unset")
+        enum FlagName: String, CaseIterable, ExpressibleByArgument, WireValue { case noautoscale }
         @Argument(help: "noautoscale.") var flag: FlagName
-        var arguments: [String: String] { ["key": flag.rawValue] }
+        static let wire: WireFields = ["flag": "key"]
     }
 
-    struct Pause: ClusterCommand {
+    struct Pause: ClusterCommand, CommandAlias {
+        typealias Handler = SetFlag
         static let entry = CommandEntry(
-            "osd pause", "Make all requests of clients wait, as `osd set pause` does.", wireCommand: "osd set",
-            .change(setFlag))
-        var arguments: [String: String] { ["key": "pause"] }
+            "osd pause", "Make all requests of clients wait, as `osd set pause` does.", wireCommand: "osd set")
+        var key = "pause"
     }
 
-    struct Unpause: ClusterCommand {
+    struct Unpause: ClusterCommand, CommandAlias {
+        typealias Handler = UnsetFlag
         static let entry = CommandEntry(
-            "osd unpause", "Let requests of clients continue, as `osd unset pause` does.", wireCommand: "osd unset",
-            .change(unsetFlag))
-        var arguments: [String: String] { ["key": "pause"] }
+            "osd unpause", "Let requests of clients continue, as `osd unset pause` does.", wireCommand: "osd unset")
+        var key = "pause"
     }
 
-    private static func flags(_ arguments: CommandArguments) throws(CommandFailure) -> MapFlags {
-        let argument = try arguments.required("key")
+    private static func flags(named argument: String) throws(CommandFailure) -> MapFlags {
         guard let flag = MapFlags.settable.first(where: { $0.word == argument }) else {
             throw CommandFailure(EINVAL, "there is no flag '\(Text.short(argument))': there are \(known)")
         }

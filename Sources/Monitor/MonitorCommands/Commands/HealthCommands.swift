@@ -5,79 +5,67 @@ import Wire
 
 /// `health`, and the checks that administrators have muted.
 enum HealthCommands {
-    struct Health: ClusterCommand {
-        typealias Reply = HealthReport
-        static let entry = CommandEntry(
-            "health", "Show the health in one line; `health detail` names each problem.", .read(health))
+    struct Health: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("health", "Show the health in one line; `health detail` names each problem.")
         func text(_ health: HealthReport) -> String { health.line }
+
+        func reply(_ view: ClusterView) -> HealthReport { view.health }
     }
 
-    struct InDetail: ClusterCommand {
-        typealias Reply = HealthReport
-        static let entry = CommandEntry(
-            "health detail", "Show each problem with its details.", wireCommand: "health", .read(health))
+    struct InDetail: ClusterCommand, CommandAlias {
+        typealias Handler = Health
+        static let entry = CommandEntry("health detail", "Show each problem with its details.", wireCommand: "health")
     }
 
-    static func health(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(view.health)
-    }
-
-    struct Mute: ClusterCommand {
+    struct Mute: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
             "health mute", "Hide a health check for a while.",
             discussion: """
                 It is shown again after this time, and also if the problem gets worse, or clears and returns. With \
                 --sticky, only the time counts.
-                """, .change(mute))
+                """)
         @Argument(help: "The check, such as OSD_DOWN.") var code: String
         @Argument(help: "For how long, such as 90s, 30m, 4h, 2d or 1w. Default: no end.") var ttl: String?
         @Flag(help: "Hide it for the whole time, or until `unmute`, whatever it finds.") var sticky = false
-        var arguments: [String: String] {
-            ["code": code].merging(ttl.map { ["ttl": $0] } ?? [:]) { $1 }.adding("sticky", if: sticky)
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            try checkCode(code)
+            let check = view.health.checks[code]
+            guard check != nil || sticky else {
+                throw CommandFailure(ENOENT, "\(code) is not failing now: use --sticky to mute it in advance")
+            }
+            let seconds = try ttl.map { text throws(CommandFailure) in try parseDuration(text) }
+            if draft.records.mutes.count >= MonitorBounds.mutes,
+                !draft.records.mutes.contains(where: { $0.code == code })
+            {
+                throw CommandFailure(
+                    ENOSPC, "\(MonitorBounds.mutes) checks are muted already: unmute some with `health unmute`")
+            }
+            draft.setMute(
+                code,
+                to: HealthMute(
+                    code: code, end: seconds.map { view.clocks.upperBound + $0 } ?? 0, isSticky: sticky,
+                    summary: check?.summary.message ?? "", count: UInt64(check?.summary.count ?? 0)))
+            return ""
         }
     }
 
-    static func mute(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let code = try arguments.healthCheckCode()
-        let isSticky = arguments.flag("sticky")
-        let check = view.health.checks[code]
-        guard check != nil || isSticky else {
-            throw CommandFailure(ENOENT, "\(code) is not failing now: use --sticky to mute it in advance")
-        }
-        let seconds = try arguments.optional("ttl").map { text throws(CommandFailure) in try Self.parseDuration(text) }
-        if draft.records.mutes.count >= MonitorBounds.mutes, !draft.records.mutes.contains(where: { $0.code == code }) {
-            throw CommandFailure(
-                ENOSPC, "\(MonitorBounds.mutes) checks are muted already: unmute some with `health unmute`")
-        }
-        draft.setMute(
-            code,
-            to: HealthMute(
-                code: code, end: seconds.map { view.clocks.upperBound + $0 } ?? 0, isSticky: isSticky,
-                summary: check?.summary.message ?? "", count: UInt64(check?.summary.count ?? 0)))
-        return CommandResult("")
-    }
-
-    struct Unmute: ClusterCommand {
-        static let entry = CommandEntry(
-            "health unmute", "Unmute a health check, or all of them.", .change(unmute))
+    struct Unmute: ClusterCommand, ChangeHandler {
+        static let entry = CommandEntry("health unmute", "Unmute a health check, or all of them.")
         @Argument(help: "The check. Default: all.") var code: String?
-        var arguments: [String: String] { code.map { ["code": $0] } ?? [:] }
-    }
+        static let wire: WireFields = ["code": .nonEmpty]
 
-    static func unmute(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let muted = draft.records.mutes.map(\.code)
-        guard arguments.optional("code") != nil else {
-            for code in muted { draft.setMute(code, to: nil) }
-            return CommandResult("")
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let muted = draft.records.mutes.map(\.code)
+            guard let code else {
+                for code in muted { draft.setMute(code, to: nil) }
+                return ""
+            }
+            try checkCode(code)
+            guard muted.contains(code) else { return "\(code) is not muted" }
+            draft.setMute(code, to: nil)
+            return ""
         }
-        let code = try arguments.healthCheckCode()
-        guard muted.contains(code) else { return CommandResult("\(code) is not muted") }
-        draft.setMute(code, to: nil)
-        return CommandResult("")
     }
 
     /// Parses a duration with a unit; a plain number is in seconds.
@@ -95,12 +83,9 @@ enum HealthCommands {
         }
         return seconds
     }
-}
 
-extension CommandArguments {
-    /// The name of a check.
-    fileprivate func healthCheckCode() throws(CommandFailure) -> String {
-        let code = try required("code")
+    /// Refuses a text that cannot name a check.
+    private static func checkCode(_ code: String) throws(CommandFailure) {
         let isName = code.utf8.allSatisfy {
             (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) || $0 == UInt8(ascii: "_")
         }
@@ -108,6 +93,5 @@ extension CommandArguments {
             throw CommandFailure(
                 EINVAL, "'\(Text.short(code))' is not a health check: `health detail` lists the failing ones")
         }
-        return code
     }
 }

@@ -7,29 +7,49 @@ import Wire
 
 /// `osd tree` and `osd df`: the hierarchy with the state and the contents of the OSDs.
 enum HierarchyCommands {
-    struct Tree: ClusterCommand {
-        typealias Reply = OSDTree
-        static let entry = CommandEntry("osd tree", "Show the hierarchy with every OSD's state.", .read(tree))
+    struct Tree: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("osd tree", "Show the hierarchy with every OSD's state.")
         @Argument(help: "Only OSDs that are up, down, in or out, with their buckets.") var states: [OSDState] = []
-        var arguments: [String: String] { OSDState.arguments(states) }
+        /// Sent by `osd tree-from` and `osd crush tree`.
+        var bucket: String?
+        var shadow = false
+        static let wire: WireFields = ["states": .nonEmpty, "bucket": .nonEmpty]
+
+        func reply(_ view: ClusterView) throws(CommandFailure) -> OSDTree {
+            let whole = tree(of: view.map, withShadows: shadow)
+            var (nodes, stray) = (whole.nodes, whole.stray)
+            if let bucket {
+                let item = try view.map.crush.existingItem(bucket).rawValue
+                let start = nodes.firstIndex { $0.id == item } ?? 0
+                let end = nodes[(start + 1)...].firstIndex { $0.depth <= nodes[start].depth } ?? nodes.count
+                (nodes, stray) = (Array(nodes[start..<end]), [])
+            }
+            if !states.isEmpty {
+                func isWanted(_ node: OSDTree.Node) -> Bool { states.allSatisfy { $0.matches(node) } }
+                stray.removeAll { !isWanted($0) }
+                // In reverse order, each selected OSD comes before the buckets that contain it.
+                var kept: [OSDTree.Node] = []
+                for node in nodes.reversed() {
+                    let hasMore = kept.last.map { $0.depth > node.depth } ?? false
+                    if node.exists == nil ? hasMore : isWanted(node) { kept.append(node) }
+                }
+                nodes = kept.reversed()
+            }
+            return OSDTree(nodes: nodes, stray: stray)
+        }
     }
 
-    struct Subtree: ClusterCommand {
-        typealias Reply = OSDTree
-        static let entry = CommandEntry(
-            "osd tree-from", "Show the hierarchy below a bucket.", wireCommand: "osd tree", .read(tree))
+    struct Subtree: ClusterCommand, CommandAlias {
+        typealias Handler = Tree
+        static let entry = CommandEntry("osd tree-from", "Show the hierarchy below a bucket.", wireCommand: "osd tree")
         @Argument(help: "The bucket's name.") var name: String
         @Argument(help: "Only OSDs that are up, down, in or out.") var states: [OSDState] = []
-        var arguments: [String: String] { OSDState.arguments(states).merging(["bucket": name]) { $1 } }
+        static let wire: WireFields = ["name": "bucket", "states": .nonEmpty]
     }
 
     /// States by which OSDs can be selected.
-    enum OSDState: String, ExpressibleByArgument, CaseIterable {
+    enum OSDState: String, ExpressibleByArgument, CaseIterable, WireValue {
         case up, down, `in`, out, destroyed
-
-        static func arguments(_ states: [OSDState]) -> [String: String] {
-            states.isEmpty ? [:] : ["states": states.map(\.rawValue).joined(separator: " ")]
-        }
 
         func matches(_ node: OSDTree.Node) -> Bool {
             switch self {
@@ -42,38 +62,18 @@ enum HierarchyCommands {
         }
     }
 
-    struct CRUSHTree: ClusterCommand {
-        typealias Reply = OSDTree
-        static let entry = CommandEntry("osd crush tree", "Show the hierarchy, as `osd tree` does.", .read(tree))
+    struct CRUSHTree: ClusterCommand, CommandAlias {
+        typealias Handler = Tree
+        static let entry = CommandEntry("osd crush tree", "Show the hierarchy, as `osd tree` does.")
         @Flag(help: "Also show the hierarchy of each device class.") var showShadow = false
-        var arguments: [String: String] { [:].adding("shadow", if: showShadow) }
+        static let wire: WireFields = ["showShadow": "shadow"]
     }
 
-    static func tree(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let hierarchy = Hierarchy(view.map, withShadows: arguments.flag("shadow"))
-        var nodes = hierarchy.entries.map { node($0.item, $0.weight, $0.depth, $0.children, view.map) }
-        var stray = hierarchy.stray.map { node(ItemID($0), .zero, 0, nil, view.map) }
-        if arguments.optional("bucket") != nil {
-            let item = try view.map.crush.existingItem(arguments.required("bucket")).rawValue
-            let start = nodes.firstIndex { $0.id == item } ?? 0
-            let end = nodes[(start + 1)...].firstIndex { $0.depth <= nodes[start].depth } ?? nodes.count
-            (nodes, stray) = (Array(nodes[start..<end]), [])
-        }
-        let states = (arguments.optional("states") ?? "").split(separator: " ").compactMap {
-            OSDState(rawValue: String($0))
-        }
-        if !states.isEmpty {
-            func isWanted(_ node: OSDTree.Node) -> Bool { states.allSatisfy { $0.matches(node) } }
-            stray.removeAll { !isWanted($0) }
-            // In reverse order, each selected OSD comes before the buckets that contain it.
-            var kept: [OSDTree.Node] = []
-            for node in nodes.reversed() {
-                let hasMore = kept.last.map { $0.depth > node.depth } ?? false
-                if node.exists == nil ? hasMore : isWanted(node) { kept.append(node) }
-            }
-            nodes = kept.reversed()
-        }
-        return CommandResult(OSDTree(nodes: nodes, stray: stray))
+    static func tree(of map: OSDMap, withShadows: Bool = false) -> OSDTree {
+        let hierarchy = Hierarchy(map, withShadows: withShadows)
+        return OSDTree(
+            nodes: hierarchy.entries.map { node($0.item, $0.weight, $0.depth, $0.children, map) },
+            stray: hierarchy.stray.map { node(ItemID($0), .zero, 0, nil, map) })
     }
 
     private static func node(
@@ -98,76 +98,77 @@ enum HierarchyCommands {
 
     // MARK: Usage
 
-    struct Usage: ClusterCommand {
-        typealias Reply = OSDUsage
+    struct Usage: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
             "osd df",
-            "Show how full OSDs are, and how many PGs they have and should have; `df tree` also shows the buckets.",
-            .read(usage))
+            "Show how full OSDs are, and how many PGs they have and should have; `df tree` also shows the buckets.")
         @Argument(
             help: ArgumentHelp(
                 "`tree` to include buckets. Then `class CLASS` or `name NAME` to filter.",
                 valueName: "method"))
         var words: [String] = []
+        var outputMethod: String?
+        var filterBy: String?
+        var filter: String?
+        static let wire: WireFields = ["words": .unsent]
+
         var arguments: [String: String] {
             get throws {
-                var (arguments, rest) = ([String: String](), words[...])
-                if rest.first == "tree" { arguments["output_method"] = "tree" }
+                var (sent, rest) = (self, words[...])
+                if rest.first == "tree" { sent.outputMethod = "tree" }
                 if ["plain", "tree"].contains(rest.first) { rest.removeFirst() }
-                guard let choice = rest.popFirst() else { return arguments }
-                guard ["class", "name"].contains(choice), let filter = rest.popFirst(), rest.isEmpty else {
-                    throw ValidationError("'\(choice)' is not understood: give [tree] [class CLASS | name NAME]")
+                if let choice = rest.popFirst() {
+                    guard ["class", "name"].contains(choice), let filter = rest.popFirst(), rest.isEmpty else {
+                        throw ValidationError("'\(choice)' is not understood: give [tree] [class CLASS | name NAME]")
+                    }
+                    (sent.filterBy, sent.filter) = (choice, filter)
                 }
-                (arguments["filter_by"], arguments["filter"]) = (choice, filter)
-                return arguments
+                return try sent.encodedProperties()
             }
         }
-    }
 
-    /// The OSDs that `osd df` is asked for; nil for all.
-    private static func selectedOSDs(_ arguments: CommandArguments, _ map: OSDMap) throws(CommandFailure) -> Set<OSDID>?
-    {
-        guard let filter = arguments.optional("filter") else { return nil }
-        if arguments.optional("filter_by") == "name" {
-            return map.crush.osds(below: try map.crush.existingItem(filter))
-        }
-        return Set(map.crush.devices.filter { $0.deviceClass == filter }.map(\.id))
-    }
-
-    static func usage(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let only = try selectedOSDs(arguments, view.map)
-        let osds = UsageTable(view, only)
-        let hierarchy = Hierarchy(view.map)
-        var nodes: [OSDUsage.Node] = []
-        if arguments.optional("output_method") == "tree" {
-            // In reverse order, the sums of everything below a bucket are known before the bucket itself.
-            var sums: [ItemID: OSDUsage.Node] = [:]
-            for entry in hierarchy.entries.reversed() {
-                let node = osds.node(entry, view.map, sums)
-                sums[entry.item] = node
-                nodes.append(node)
-            }
-            nodes.reverse()
-            if let only {
-                var kept: [OSDUsage.Node] = []
-                for node in nodes.reversed() {
-                    let hasMore = kept.last.map { $0.depth > node.depth } ?? false
-                    if ItemID(node.id).osd.map(only.contains) ?? hasMore { kept.append(node) }
+        func reply(_ view: ClusterView) throws(CommandFailure) -> OSDUsage {
+            let only = try selectedOSDs(in: view.map)
+            let osds = UsageTable(view, only)
+            let hierarchy = Hierarchy(view.map)
+            var nodes: [OSDUsage.Node] = []
+            if outputMethod == "tree" {
+                // In reverse order, the sums of everything below a bucket are known before the bucket itself.
+                var sums: [ItemID: OSDUsage.Node] = [:]
+                for entry in hierarchy.entries.reversed() {
+                    let node = osds.node(entry, view.map, sums)
+                    sums[entry.item] = node
+                    nodes.append(node)
                 }
-                nodes = kept.reversed()
+                nodes.reverse()
+                if let only {
+                    var kept: [OSDUsage.Node] = []
+                    for node in nodes.reversed() {
+                        let hasMore = kept.last.map { $0.depth > node.depth } ?? false
+                        if ItemID(node.id).osd.map(only.contains) ?? hasMore { kept.append(node) }
+                    }
+                    nodes = kept.reversed()
+                }
+            } else {
+                let weights = Dictionary(
+                    hierarchy.entries.map { ($0.item, $0.weight) }, uniquingKeysWith: { first, _ in first })
+                for osd in view.map.osds.keys where weights[ItemID(osd)] != nil && only?.contains(osd) != false {
+                    let weight = weights[ItemID(osd)] ?? .zero
+                    nodes.append(osds.node(.init(item: ItemID(osd), weight: weight, depth: 0), view.map, [:]))
+                }
             }
-        } else {
-            let weights = Dictionary(
-                hierarchy.entries.map { ($0.item, $0.weight) }, uniquingKeysWith: { first, _ in first })
-            for osd in view.map.osds.keys where weights[ItemID(osd)] != nil && only?.contains(osd) != false {
-                let weight = weights[ItemID(osd)] ?? .zero
-                nodes.append(osds.node(.init(item: ItemID(osd), weight: weight, depth: 0), view.map, [:]))
+            let stray = hierarchy.stray.filter { only?.contains($0) != false }.map {
+                osds.node(.init(item: ItemID($0), weight: .zero, depth: 0), view.map, [:])
             }
+            return OSDUsage(nodes: nodes, stray: stray, summary: osds.summary)
         }
-        let stray = hierarchy.stray.filter { only?.contains($0) != false }.map {
-            osds.node(.init(item: ItemID($0), weight: .zero, depth: 0), view.map, [:])
+
+        /// The OSDs that `osd df` is asked for; nil for all.
+        private func selectedOSDs(in map: OSDMap) throws(CommandFailure) -> Set<OSDID>? {
+            guard let filter else { return nil }
+            if filterBy == "name" { return map.crush.osds(below: try map.crush.existingItem(filter)) }
+            return Set(map.crush.devices.filter { $0.deviceClass == filter }.map(\.id))
         }
-        return CommandResult(OSDUsage(nodes: nodes, stray: stray, summary: osds.summary))
     }
 }
 

@@ -5,54 +5,52 @@ import Wire
 
 /// `host …`: machines, and everything that the cluster has on them.
 enum HostCommands {
-    struct List: ClusterCommand {
-        typealias Reply = [HostReport]
-        static let entry = CommandEntry(
-            "host ls", "Show the hosts with their OSDs, monitors, gateways and data.", .read(list))
+    struct List: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("host ls", "Show the hosts with their OSDs, monitors, gateways and data.")
         func text(_ hosts: [HostReport]) -> String { hosts.table }
-    }
 
-    static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(view.hostReports)
+        func reply(_ view: ClusterView) -> [HostReport] { view.hostReports }
     }
 
     // MARK: Draining
 
     /// Marks all OSDs of a host out, unless the other OSDs cannot hold their data. With `undo`, marks them in again.
-    static func drain(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let host = try view.existingHost(arguments)
-        let isUndone = arguments.flag("undo")
-        let osds = host.osds.filter { osd in
-            guard let record = draft.map.osds[osd] else { return false }
-            return record.isIn == !isUndone || record.isAutomaticallyOut
+    struct Drain: ChangeHandler {
+        var undo = false
+        var host: String
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let host = try view.existingHost(host)
+            let osds = host.osds.filter { osd in
+                guard let record = draft.map.osds[osd] else { return false }
+                return record.isIn == !undo || record.isAutomaticallyOut
+            }
+            let remaining = DrainCapacity(
+                without: Set(host.osds), called: "host \(host.name)",
+                remedy: "let another host join first (`nacre auth invite`)", crush: view.map.crush, view)
+            if !undo { try remaining.requireDownOSDsReplaceable() }
+            guard !osds.isEmpty else {
+                return CommandResult(
+                    host.osds.isEmpty
+                        ? "host \(host.name) has no OSDs"
+                        : "all OSDs of host \(host.name) are \(undo ? "in" : "out") already")
+            }
+            if !undo { try remaining.requireEnoughCapacity() }
+            for osd in osds {
+                guard var record = draft.map.osds[osd] else { continue }
+                (record.reweight, record.keptReweight) = (undo ? record.keptReweight ?? OSDRecord.fullReweight : 0, nil)
+                draft.set(osd, record)
+            }
+            let names = osds.map(\.description).joined(separator: ", ")
+            return "marked \(undo ? "in" : "out") \(names)"
         }
-        let remaining = DrainCapacity(
-            without: Set(host.osds), called: "host \(host.name)",
-            remedy: "let another host join first (`nacre auth invite`)", crush: view.map.crush, view)
-        if !isUndone { try remaining.requireDownOSDsReplaceable() }
-        guard !osds.isEmpty else {
-            return CommandResult(
-                host.osds.isEmpty
-                    ? "host \(host.name) has no OSDs"
-                    : "all OSDs of host \(host.name) are \(isUndone ? "in" : "out") already")
-        }
-        if !isUndone { try remaining.requireEnoughCapacity() }
-        for osd in osds {
-            guard var record = draft.map.osds[osd] else { continue }
-            (record.reweight, record.keptReweight) = (isUndone ? record.keptReweight ?? OSDRecord.fullReweight : 0, nil)
-            draft.set(osd, record)
-        }
-        let names = osds.map(\.description).joined(separator: ", ")
-        return CommandResult("marked \(isUndone ? "in" : "out") \(names)")
     }
 }
 
 extension ClusterView {
-    /// Looks up the host that the command names.
-    func existingHost(_ arguments: CommandArguments) throws(CommandFailure) -> HostTable.Host {
-        let name = try arguments.required("host"), table = HostTable(self)
+    /// Looks up a host. Throws if it does not exist.
+    func existingHost(_ name: String) throws(CommandFailure) -> HostTable.Host {
+        let table = HostTable(self)
         guard let host = table[name] else {
             let names = table.hosts.map(\.name).joined(separator: ", ")
             throw CommandFailure(ENOENT, "there is no host '\(Text.short(name))': there are \(names)")

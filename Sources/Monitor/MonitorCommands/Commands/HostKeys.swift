@@ -16,20 +16,22 @@ package enum HostKeys {
 
     /// Answers with the keys that differ from the given ones, and with the gateway's own key if the host has lost it.
     /// When a host has its newest key, the former one is deleted.
-    static func renew(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let host = try arguments.required("host")
-        guard let gateway = EntityName(HostTable.gatewayPrefix + host), let kept = try arguments.keyring() else {
-            throw CommandFailure(EINVAL, "a host must use its own keyring to request its keys")
+    struct Renew: ChangeHandler {
+        var host: String
+        var input = CommandInput()
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            guard let gateway = EntityName(HostTable.gatewayPrefix + host), let kept = try input.keyring() else {
+                throw CommandFailure(EINVAL, "a host must use its own keyring to request its keys")
+            }
+            // A host can always recover the key of its own gateway. It gets each other key only if it had that key before.
+            let names = [gateway, .administrator] + ServiceReport.Service.allCases.compactMap { $0.entity(on: host) }
+            let changed = names.filter { $0 == gateway || kept[$0] != nil }.compactMap { name in
+                draft.records.entity(name).flatMap { $0.secret == kept[name]?.secret ? nil : $0 }
+            }
+            if changed.isEmpty, kept[gateway] != nil { draft.forgetFormerKey(of: gateway) }
+            return CommandResult(changed.map(EntityReport.init))
         }
-        // A host can always recover the key of its own gateway. It gets each other key only if it had that key before.
-        let names = [gateway, .administrator] + ServiceReport.Service.allCases.compactMap { $0.entity(on: host) }
-        let changed = names.filter { $0 == gateway || kept[$0] != nil }.compactMap { name in
-            draft.records.entity(name).flatMap { $0.secret == kept[name]?.secret ? nil : $0 }
-        }
-        if changed.isEmpty, kept[gateway] != nil { draft.forgetFormerKey(of: gateway) }
-        return CommandResult(changed.map(EntityReport.init))
     }
 }
 

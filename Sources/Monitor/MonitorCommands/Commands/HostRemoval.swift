@@ -7,25 +7,28 @@ import Wire
 /// `host rm`. `HostRemoval` describes its steps.
 extension HostCommands {
     /// Executes the next step of a removal.
-    static func remove(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let name = try arguments.required("host")
-        guard let removal = draft.records.removal else { return try beginRemoval(&draft, view, arguments) }
-        guard removal.host == name else {
-            throw CommandFailure(
-                EBUSY, "host \(removal.host) is being removed: `nacre host rm \(removal.host)` finishes that first")
+    struct Remove: ChangeHandler {
+        var host: String
+        var yesIReallyMeanIt = false
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            guard let removal = draft.records.removal else {
+                return try beginRemoval(of: host, isForced: yesIReallyMeanIt, &draft, view)
+            }
+            guard removal.host == host else {
+                throw CommandFailure(
+                    EBUSY, "host \(removal.host) is being removed: `nacre host rm \(removal.host)` finishes that first")
+            }
+            return removal.isRenewed ? finishRemoval(removal, &draft, view) : try rotateKeys(removal, &draft, view)
         }
-        return removal.isRenewed ? finishRemoval(removal, &draft, view) : try rotateKeys(removal, &draft, view)
     }
 
     // MARK: Revoking the host's access
 
     private static func beginRemoval(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+        of name: String, isForced: Bool, _ draft: inout MapDraft, _ view: ClusterView
     ) throws(CommandFailure) -> CommandResult {
-        let host = try view.existingHost(arguments)
-        let isForced = arguments.flag("yes-i-really-mean-it")
+        let host = try view.existingHost(name)
         if let room = Rooms(draft.map)?.both.first(where: { $0.osds.isSubset(of: host.osds) }) {
             throw CommandFailure(
                 EBUSY,

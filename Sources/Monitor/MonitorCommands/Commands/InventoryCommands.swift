@@ -5,49 +5,43 @@ import Wire
 
 /// `osd find`, `osd metadata`, `versions` and `fsid`: which daemons run, and where.
 enum InventoryCommands {
-    struct Find: ClusterCommand {
-        typealias Reply = OSDLocation
+    struct Find: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "osd find", "Show where an OSD is.", script: CephFormat(.all, CephMapReports.findOSD), .read(find))
+            "osd find", "Show where an OSD is.", script: CephFormat(.all, CephMapReports.findOSD))
         @Argument(help: "A number, or osd.N.") var osd: String
-        var arguments: [String: String] { ["ids": osd] }
-    }
 
-    static func find(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(try osdLocation(view, arguments))
-    }
-
-    static func osdLocation(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> OSDLocation {
-        let id = try arguments.osd()
-        let record = try view.map.existing(id)
-        var location: [String: String] = [:]
-        var item = ItemID(id)
-        // The map has no cycles.
-        while let bucket = view.map.crush.buckets.first(where: { $0.items.contains { $0.id == item } }) {
-            location[view.map.crush.types[bucket.type] ?? "\(bucket.type)"] = view.map.crush.name(of: bucket.id)
-            item = bucket.id
+        func reply(_ view: ClusterView) throws(CommandFailure) -> OSDLocation {
+            let id = try OSDID(only: osd)
+            let record = try view.map.existing(id)
+            var location: [String: String] = [:]
+            var item = ItemID(id)
+            // The map has no cycles.
+            while let bucket = view.map.crush.buckets.first(where: { $0.items.contains { $0.id == item } }) {
+                location[view.map.crush.types[bucket.type] ?? "\(bucket.type)"] = view.map.crush.name(of: bucket.id)
+                item = bucket.id
+            }
+            return OSDLocation(
+                osd: id.rawValue, addr: record.endpoint?.description ?? "", osdFsid: record.uuid.description,
+                host: record.machine ?? location["host"] ?? "", crushLocation: location)
         }
-        return OSDLocation(
-            osd: id.rawValue, addr: record.endpoint?.description ?? "", osdFsid: record.uuid.description,
-            host: record.machine ?? location["host"] ?? "", crushLocation: location)
     }
 
-    struct Metadata: ClusterCommand {
-        typealias Reply = [OSDMetadata]
+    struct Metadata: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
             "osd metadata", "Show the hosts, directories, devices and versions of OSDs.",
-            script: CephFormat(.allOfCeph, CephMapReports.metadata),
-            .read(metadata))
+            script: CephFormat(.allOfCeph, CephMapReports.metadata))
         @Argument(help: "Numbers, or osd.N. Default: all.") var osds: [String] = []
-        var arguments: [String: String] { osds.isEmpty ? [:] : ["ids": osds.joined(separator: " ")] }
+        var caller = Caller()
+        static let wire: WireFields = ["osds": .nonEmpty("ids")]
         func text(_ osds: [OSDMetadata]) -> String { String(osds.json(pretty: true)) }
+
+        func reply(_ view: ClusterView) throws(CommandFailure) -> [OSDMetadata] {
+            try metadata(of: osds.isEmpty ? view.map.osds.keys : OSDID.list(osds), view)
+        }
     }
 
-    static func metadata(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let ids = arguments.optional("ids") == nil ? view.map.osds.keys : try arguments.osds()
-        var found: [OSDMetadata] = []
-        for id in ids { found.append(try metadata(of: id, view)) }
-        return CommandResult(found)
+    static func metadata(of ids: [OSDID], _ view: ClusterView) throws(CommandFailure) -> [OSDMetadata] {
+        try ids.map { id throws(CommandFailure) in try metadata(of: id, view) }
     }
 
     static func metadata(of id: OSDID, _ view: ClusterView) throws(CommandFailure) -> OSDMetadata {
@@ -61,24 +55,18 @@ enum InventoryCommands {
         )
     }
 
-    struct Versions: ClusterCommand {
-        typealias Reply = VersionCounts
+    struct Versions: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
             "versions", "Show which versions of the daemons run.",
-            script: CephFormat(.allOfCeph, CephStatusReports.versions), .read(versions))
+            script: CephFormat(.allOfCeph) { (view, query: CephStatusReports.VersionQuery) in query.reply(view) })
+
+        func reply(_ view: ClusterView) -> VersionCounts { view.versionCounts }
     }
 
-    static func versions(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(view.versionCounts)
-    }
+    struct ClusterID: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("fsid", "Show the cluster's id.")
 
-    struct ClusterID: ClusterCommand {
-        typealias Reply = ClusterName
-        static let entry = CommandEntry("fsid", "Show the cluster's id.", .read(fsid))
-    }
-
-    static func fsid(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(ClusterName(fsid: view.map.cluster.description))
+        func reply(_ view: ClusterView) -> ClusterName { ClusterName(fsid: view.map.cluster.description) }
     }
 }
 

@@ -5,67 +5,70 @@ import Wire
 
 /// `log`, `log last`: the cluster log.
 enum LogCommands {
-    struct Write: ClusterCommand {
-        static let entry = CommandEntry(
-            "log write", "Write a line into the cluster's log.", wireCommand: "log", .change(write))
+    struct Write: ClusterCommand, CommandAlias {
+        typealias Handler = Append
+        static let entry = CommandEntry("log write", "Write a line into the cluster's log.", wireCommand: "log")
         @Argument(help: "The line.") var text: [String]
-        var arguments: [String: String] { ["logtext": text.joined(separator: " ")] }
+        static let wire: WireFields = ["text": "logtext"]
     }
 
-    static func write(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let text = try arguments.required("logtext")
-        guard text.utf8.count <= MonitorBounds.line else {
-            throw CommandFailure(
-                EINVAL, "the text has \(text.utf8.count) bytes: give a line of \(MonitorBounds.line) at most")
+    struct Append: ChangeHandler {
+        var text: String
+        static let wire: WireFields = ["text": "logtext"]
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            guard text.utf8.count <= MonitorBounds.line else {
+                throw CommandFailure(
+                    EINVAL, "the text has \(text.utf8.count) bytes: give a line of \(MonitorBounds.line) at most")
+            }
+            guard text == Text.clean(text) else {
+                throw CommandFailure(EINVAL, "the text has control characters: remove them")
+            }
+            draft.log(LogLine(seconds: view.wallSeconds, monitor: "", level: .info, text: text), in: .cluster)
+            return ""
         }
-        guard text == Text.clean(text) else {
-            throw CommandFailure(EINVAL, "the text has control characters: remove them")
-        }
-        draft.log(LogLine(seconds: view.wallSeconds, monitor: "", level: .info, text: text), in: .cluster)
-        return CommandResult("")
     }
 
-    struct Last: ClusterCommand {
-        typealias Reply = [LogReport]
+    struct Last: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
             "log last", "Show the newest lines of the cluster's log: OSDs that come and go, and health changes.",
-            discussion: "The channel `audit` shows who changed what.", .read(last))
-        @Argument(help: "How many lines. Default: 20.") var number: UInt64?
+            discussion: "The channel `audit` shows who changed what.")
+        @Argument(help: "How many lines. Default: 20.") var number: NumberArgument<UInt64>?
         @Argument(help: "The lowest level to show: debug, info, warn or error. Default: info.")
         var level: String?
         @Argument(help: "cluster, audit, or * for both. Default: cluster.") var channel: String?
-        var arguments: [String: String] {
-            var arguments: [String: String] = [:]
-            arguments["num"] = number.map(String.init)
-            arguments["level"] = level
-            arguments["channel"] = channel
-            return arguments
-        }
         func text(_ lines: [LogReport]) -> String { lines.map { $0.text + "\n" }.joined() }
-    }
 
-    static func last(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let count = try arguments.number("num", in: 1...2 * MonitorBounds.logLines) ?? 20
-        let argument = arguments.optional("level") ?? LogLine.Level.info.name
-        guard let level = LogLine.Level.allCases.first(where: { $0.name == argument }) else {
-            throw CommandFailure(
-                EINVAL, "there is no level '\(Text.short(argument))': give debug, info, warn or error")
+        func reply(_ view: ClusterView) throws(CommandFailure) -> [LogReport] {
+            let count = try number?.value(in: 1...2 * MonitorBounds.logLines) ?? 20
+            let argument = level ?? LogLine.Level.info.name
+            guard let level = LogLine.Level.allCases.first(where: { $0.name == argument }) else {
+                throw CommandFailure(
+                    EINVAL, "there is no level '\(Text.short(argument))': give debug, info, warn or error")
+            }
+            let name = channel ?? LogLine.Channel.cluster.rawValue
+            let channels = LogLine.Channel.allCases.filter { name == "*" || $0.rawValue == name }
+            guard !channels.isEmpty else {
+                throw CommandFailure(EINVAL, "there is no channel '\(Text.short(name))': give cluster, audit or *")
+            }
+            var lines: [(channel: LogLine.Channel, line: LogLine)] = []
+            for channel in channels {
+                let found = channel == .cluster ? view.clusterLog : view.records.log(channel)
+                lines += found.filter { $0.level.rawValue >= level.rawValue }.map { (channel, $0) }
+            }
+            // The lines of each channel are in order already.
+            if channels.count > 1 {
+                lines.sort { ($0.line.seconds, $0.line.number) < ($1.line.seconds, $1.line.number) }
+            }
+            return lines.suffix(Int(count)).map { LogReport($0.line, in: $0.channel, map: view.map) }
         }
-        let name = arguments.optional("channel") ?? LogLine.Channel.cluster.rawValue
-        let channels = LogLine.Channel.allCases.filter { name == "*" || $0.rawValue == name }
-        guard !channels.isEmpty else {
-            throw CommandFailure(EINVAL, "there is no channel '\(Text.short(name))': give cluster, audit or *")
-        }
-        var lines: [(channel: LogLine.Channel, line: LogLine)] = []
-        for channel in channels {
-            let found = channel == .cluster ? view.clusterLog : view.records.log(channel)
-            lines += found.filter { $0.level.rawValue >= level.rawValue }.map { (channel, $0) }
-        }
-        // The lines of each channel are in order already.
-        if channels.count > 1 { lines.sort { ($0.line.seconds, $0.line.number) < ($1.line.seconds, $1.line.number) } }
-        return CommandResult(lines.suffix(Int(count)).map { LogReport($0.line, in: $0.channel, map: view.map) })
+    }
+}
+
+extension MapDraft {
+    /// Writes a line of this monitor into the cluster's log.
+    mutating func log(_ text: String, level: LogLine.Level, _ view: ClusterView) {
+        log(LogLine(seconds: view.wallSeconds, monitor: view.identity.name, level: level, text: text), in: .cluster)
     }
 }
 

@@ -14,6 +14,18 @@ extension OSDMap {
         return record
     }
 
+    /// The PG that a user has typed.
+    func existingPG(_ text: String) throws(CommandFailure) -> PGID {
+        guard let pg = PGID(text) else {
+            throw CommandFailure(
+                EINVAL, "'\(Text.short(text))' is no placement group: give POOL-ID.NUMBER, such as 1.2f")
+        }
+        guard let pool = pools[pg.pool], pg.seed < pool.groupCount else {
+            throw CommandFailure(ENOENT, "pg '\(pg)' does not exist: `pg ls` lists those that do")
+        }
+        return pg
+    }
+
     /// The pool with this name.
     func existingPool(_ name: Name) throws(CommandFailure) -> Pool {
         guard let pool = pool(named: name) else {
@@ -56,24 +68,5 @@ extension CRUSHMap {
             throw CommandFailure(ENOENT, "there is no CRUSH rule '\(Text.short(name))': there are \(known)")
         }
         return rule
-    }
-}
-
-extension CommandArguments {
-    /// The pool with the ID `poolid`, or without that argument, the pool named `pool`. Programs that keep using a pool
-    /// identify it by its ID, because its name may belong to another pool by now.
-    package func pool(in map: OSDMap) throws(CommandFailure) -> Pool {
-        guard let id = try number("poolid", in: 0...Int64.max) else { return try map.existingPool(name("pool")) }
-        guard let pool = map.pools[PoolID(id)] else {
-            throw CommandFailure(ENOENT, "pool \(id) does not exist any more")
-        }
-        return pool
-    }
-
-    /// The one OSD of the argument `ids`.
-    func osd() throws(CommandFailure) -> OSDID {
-        let osds = try osds()
-        guard let osd = osds.first, osds.count == 1 else { throw CommandFailure(EINVAL, "give one OSD") }
-        return osd
     }
 }

@@ -5,47 +5,62 @@ import Wire
 
 /// `mirror …`: the requests of mirrors to their monitors. `Voter` answers them.
 enum MirrorCommands {
-    static var functions: [String: CommandTable.Function] {
-        Dictionary(
-            uniqueKeysWithValues: MirrorRequest.Command.allCases.map { command in
-                let function: CommandTable.Function =
-                    if command.isRead {
-                        .read { view, arguments throws(CommandFailure) in
-                            try runVoter(command, arguments, view.map, view.records).result
-                        }
-                    } else {
-                        .change { draft, _, arguments throws(CommandFailure) in
-                            try executeChange(command, arguments, &draft)
-                        }
-                    }
-                return (command.rawValue, function)
-            })
+    static var handlers: [String: any CommandHandler.Type] {
+        MirrorRequest.Command.allCases.reduce(into: [:]) { handlers, command in
+            handlers[command.rawValue] = if command.isRead { Query.self } else { Change.self }
+        }
     }
 
-    private static func executeChange(
-        _ command: MirrorRequest.Command, _ arguments: CommandArguments, _ draft: inout MapDraft
-    ) throws(CommandFailure) -> CommandResult {
-        try draft.require(.mirroring)
-        let (result, voter) = try runVoter(command, arguments, draft.map, draft.records)
-        for (key, value) in voter.changes {
-            try draft.requireRoomForRecord(for: Bytes(key), value.map { _ in "" })
-            draft.setRecord(Bytes(key), to: value)
+    private struct Query: QueryHandler {
+        let call: Call
+
+        func answer(_ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            try call.run(view.map, view.records).result
         }
-        return result
     }
 
-    private static func runVoter(
-        _ command: MirrorRequest.Command, _ arguments: CommandArguments, _ map: OSDMap, _ records: MonitorRecords
-    ) throws(CommandFailure) -> (result: CommandResult, voter: Voter) {
-        guard let request = try? MirrorRequest(command, input: arguments.input) else {
-            throw CommandFailure(EINVAL, "the request cannot be read: use 'nacre rbd mirror'")
+    private struct Change: ChangeHandler {
+        let call: Call
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            try draft.require(.mirroring)
+            let (result, voter) = try call.run(draft.map, draft.records)
+            for (key, value) in voter.changes {
+                try draft.requireRoomForRecord(for: Bytes(key), value.map { _ in "" })
+                draft.setRecord(Bytes(key), to: value)
+            }
+            return result
         }
-        var voter = Voter(Records(records), pool: command.needsPool ? try arguments.pool(in: map).id : nil)
-        var result = CommandResult("")
-        do { result.output = try voter.answer(request) } catch {
-            throw CommandFailure(error.errno, Text.clean(error.message))
+    }
+
+    /// A call of the voter. The words of the command say which request the input has.
+    private struct Call: CommandArguments {
+        struct Words: WireValue, Decodable {
+            let text: String
+
+            static func decoded(from argument: ReceivedArgument) -> Self {
+                Self(text: CommandTable.fullCommand(argument.request.words))
+            }
+            func encoded(as field: WireField) -> String? { nil }
         }
-        return (result, voter)
+
+        let words: Words
+        let input: CommandInput
+        let target: PoolReference
+
+        func run(_ map: OSDMap, _ records: MonitorRecords) throws(CommandFailure) -> (
+            result: CommandResult, voter: Voter
+        ) {
+            guard let command = MirrorRequest.Command(rawValue: words.text),
+                let request = try? MirrorRequest(command, input: input.bytes)
+            else {
+                throw CommandFailure(EINVAL, "the request cannot be read: use 'nacre rbd mirror'")
+            }
+            var voter = Voter(Records(records), pool: command.needsPool ? try target.existing(in: map).id : nil)
+            do { return (CommandResult(output: try voter.answer(request)), voter) } catch {
+                throw CommandFailure(error.errno, Text.clean(error.message))
+            }
+        }
     }
 
     /// Removes the records of a pool that is deleted.

@@ -8,132 +8,117 @@ import Wire
 
 /// `mon dump`, `mon add`, `mon rm`, `quorum_status`: the voting monitors.
 enum MonCommands {
-    struct Dump: ClusterCommand {
-        typealias Reply = QuorumReport
+    struct Dump: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
             "mon dump", "Show the voting monitors, and those that could get a vote.",
-            script: CephFormat(.programsAndCeph, CephStatusReports.monitorDump), .read(dump))
-        @Argument(help: "The epoch to show. Only the newest is available.") var epoch: UInt64?
-        var arguments: [String: String] { epoch.map { ["epoch": "\($0)"] } ?? [:] }
+            script: CephFormat(.programsAndCeph, CephStatusReports.monitorDump))
+        @Argument(help: "The epoch to show. Only the newest is available.") var epoch: NumberArgument<UInt64>?
+        var caller = Caller()
+
+        /// Refuses a future epoch. For an earlier one, the current monitors are shown, which are nearly always the same.
+        func reply(_ view: ClusterView) throws(CommandFailure) -> QuorumReport {
+            let newest = UInt64(view.map.epoch.rawValue)
+            guard try epoch?.value(in: 0...UInt64.max) ?? newest <= newest else {
+                throw CommandFailure(ENOENT, "the newest epoch is \(newest)")
+            }
+            return view.quorumReport
+        }
     }
 
-    struct ShowQuorum: ClusterCommand {
-        typealias Reply = QuorumStatus
+    struct ShowQuorum: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
             "quorum_status", "Show the monitors of the quorum, and the leader.",
-            script: CephFormat(.all, CephStatusReports.quorum), .read(status))
-    }
+            script: CephFormat(.all, CephStatusReports.quorum))
 
-    static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let all = view.quorumReport
-        return CommandResult(
-            QuorumStatus(
-                quorum: all.quorum, quorumNames: all.quorumNames, quorumLeaderName: all.quorumLeaderName, monmap: all))
-    }
-
-    static func dump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        try checkEpoch(view, arguments)
-        return CommandResult(view.quorumReport)
-    }
-
-    /// Refuses a future epoch. For an earlier one, the current monitors are shown, which are nearly always the same.
-    static func checkEpoch(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) {
-        let newest = UInt64(view.map.epoch.rawValue)
-        guard try arguments.number("epoch", in: 0...UInt64.max) ?? newest <= newest else {
-            throw CommandFailure(ENOENT, "the newest epoch is \(newest)")
+        func reply(_ view: ClusterView) -> QuorumStatus {
+            let all = view.quorumReport
+            return QuorumStatus(
+                quorum: all.quorum, quorumNames: all.quorumNames, quorumLeaderName: all.quorumLeaderName, monmap: all)
         }
     }
 
     /// Returns what a monitor needs to join the others.
-    static func bootstrapState(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let name = try arguments.required("name")
-        guard let entity = EntityName.monitor(name), name.utf8.count <= MonitorBounds.name else {
-            throw CommandFailure(
-                EINVAL, "'\(Text.short(name))' is not a name of a monitor: give 1 to \(MonitorBounds.name) letters")
+    struct Bootstrap: ChangeHandler {
+        var name: String
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            guard let entity = EntityName.monitor(name), name.utf8.count <= MonitorBounds.name else {
+                throw CommandFailure(
+                    EINVAL, "'\(Text.short(name))' is not a name of a monitor: give 1 to \(MonitorBounds.name) letters")
+            }
+            var key: Keyring.Entry?
+            if draft.records.serviceKeys != nil {
+                key =
+                    draft.records.entity(entity)
+                    ?? Keyring.Entry(
+                        name: entity, secret: view.newSecret(), capabilities: AccessCommands.monitorCapabilities)
+                if let key, draft.records.entity(entity) == nil { try draft.createEntity(key) }
+            }
+            let first: OSDMap
+            do throws(WireError) { first = try OSDMap(decoding: view.firstMap()) } catch {
+                throw CommandFailure(EIO, "the first map cannot be read: \(error)")
+            }
+            return CommandResult(output: BootstrapState(firstMap: first, key: key).encoded)
         }
-        var key: Keyring.Entry?
-        if draft.records.serviceKeys != nil {
-            key =
-                draft.records.entity(entity)
-                ?? Keyring.Entry(
-                    name: entity, secret: view.newSecret(), capabilities: AccessCommands.monitorCapabilities)
-            if let key, draft.records.entity(entity) == nil { try draft.createEntity(key) }
-        }
-        let first: OSDMap
-        do throws(WireError) { first = try OSDMap(decoding: view.firstMap()) } catch {
-            throw CommandFailure(EIO, "the first map cannot be read: \(error)")
-        }
-        var result = CommandResult("")
-        result.output = BootstrapState(firstMap: first, key: key).encoded
-        return result
     }
 
-    struct Add: ClusterCommand {
+    struct Add: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
             "mon add", "Give monitors a vote. All that are named get it in one step.",
-            discussion: "Start them with `nacre mon --join` first. A monitor with a known name replaces the old one.",
-            .change(add))
+            discussion: "Start them with `nacre mon --join` first. A monitor with a known name replaces the old one.")
         @Argument(help: "Their names.") var names: [String]
-        var arguments: [String: String] { ["names": names.joined(separator: " ")] }
-    }
 
-    struct Remove: ClusterCommand {
-        static let entry = CommandEntry(
-            "mon rm", "Remove the votes of monitors. All that are named lose them in one step.", aliases: ["remove"],
-            .change(remove))
-        @Argument(help: "Their names.") var names: [String]
-        var arguments: [String: String] { ["names": names.joined(separator: " ")] }
-    }
-
-    static func add(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let names = try arguments.monitors()
-        var deciding = view.quorum.filter(\.isMember)
-        for name in names {
-            let new = view.quorum.last { $0.monitor.name == name && !$0.isMember && $0.isReady }
-            if deciding.contains(where: { $0.monitor.name == name && $0.isReady }) {
-                guard new == nil else {
-                    throw CommandFailure(
-                        EEXIST, "a monitor '\(Text.short(name))' decides already: start the new one with another --name"
-                    )
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let names = try monitorNames(names)
+            var deciding = view.quorum.filter(\.isMember)
+            for name in names {
+                let new = view.quorum.last { $0.monitor.name == name && !$0.isMember && $0.isReady }
+                if deciding.contains(where: { $0.monitor.name == name && $0.isReady }) {
+                    guard new == nil else {
+                        throw CommandFailure(
+                            EEXIST,
+                            "a monitor '\(Text.short(name))' decides already: start the new one with another --name"
+                        )
+                    }
+                    continue
                 }
-                continue
+                guard let new else {
+                    let others = view.quorum.filter { !$0.isMember && $0.isReady }.map(\.monitor.name)
+                    throw CommandFailure(
+                        ENOENT,
+                        "no monitor '\(Text.short(name))' is connected and up to date: "
+                            + (others.isEmpty
+                                ? "start it with `nacre mon --name \(Text.short(name)) --data DIR --join HOST:PORT` first"
+                                : "there are \(others.joined(separator: ", "))"))
+                }
+                deciding.removeAll { $0.monitor.name == name }
+                deciding.append(new)
             }
-            guard let new else {
-                let others = view.quorum.filter { !$0.isMember && $0.isReady }.map(\.monitor.name)
-                throw CommandFailure(
-                    ENOENT,
-                    "no monitor '\(Text.short(name))' is connected and up to date: "
-                        + (others.isEmpty
-                            ? "start it with `nacre mon --name \(Text.short(name)) --data DIR --join HOST:PORT` first"
-                            : "there are \(others.joined(separator: ", "))"))
-            }
-            deciding.removeAll { $0.monitor.name == name }
-            deciding.append(new)
+            let isChange = try setVoters(deciding, &draft)
+            return CommandResult(voterChangeMessage(names, isChange ? "added" : "decide already:", deciding))
         }
-        let isChange = try setVoters(deciding, &draft)
-        return CommandResult(voterChangeMessage(names, isChange ? "added" : "decide already:", deciding))
     }
 
-    static func remove(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let names = try arguments.monitors()
-        var deciding = view.quorum.filter(\.isMember)
-        for name in names {
-            guard deciding.contains(where: { $0.monitor.name == name }) else {
-                throw CommandFailure(ENOENT, "there is no voting monitor '\(Text.short(name))': see `mon dump`")
+    struct Remove: ClusterCommand, ChangeHandler {
+        static let entry = CommandEntry(
+            "mon rm", "Remove the votes of monitors. All that are named lose them in one step.", aliases: ["remove"])
+        @Argument(help: "Their names.") var names: [String]
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let names = try monitorNames(names)
+            var deciding = view.quorum.filter(\.isMember)
+            for name in names {
+                guard deciding.contains(where: { $0.monitor.name == name }) else {
+                    throw CommandFailure(ENOENT, "there is no voting monitor '\(Text.short(name))': see `mon dump`")
+                }
+                deciding.removeAll { $0.monitor.name == name }
             }
-            deciding.removeAll { $0.monitor.name == name }
+            guard !deciding.isEmpty else {
+                throw CommandFailure(EBUSY, "no voting monitor would be left: `mon add` another first")
+            }
+            try setVoters(deciding, &draft)
+            return CommandResult(voterChangeMessage(names, "removed", deciding))
         }
-        guard !deciding.isEmpty else {
-            throw CommandFailure(EBUSY, "no voting monitor would be left: `mon add` another first")
-        }
-        try setVoters(deciding, &draft)
-        return CommandResult(voterChangeMessage(names, "removed", deciding))
     }
 
     private static func voterChangeMessage(_ names: [String], _ what: String, _ deciding: [QuorumMember]) -> String {
@@ -163,14 +148,11 @@ enum MonCommands {
         draft.set(monitors)
         return true
     }
-}
 
-extension CommandArguments {
-    /// The names of monitors.
-    fileprivate func monitors() throws(CommandFailure) -> [String] {
+    /// The names of monitors without the prefix `mon.`, each once.
+    private static func monitorNames(_ words: [String]) throws(CommandFailure) -> [String] {
         var found: [String] = []
-        for argument in try required("names").split(separator: " ") {
-            let name = String(argument.hasPrefix("mon.") ? argument.dropFirst(4) : argument)
+        for name in words.map({ String($0.trimmingPrefix("mon.")) }) {
             guard !name.contains(":") else {
                 throw CommandFailure(
                     EINVAL,

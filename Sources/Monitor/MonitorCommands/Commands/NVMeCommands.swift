@@ -13,7 +13,7 @@ enum NVMeCommands {
         NVMeKeyCommands.Remove.self,
     ]
 
-    struct List: ClusterCommand {
+    struct List: ClusterCommand, ReportHandler {
         struct Path: Codable {
             var gateway: String
             var state: String
@@ -33,13 +33,11 @@ enum NVMeCommands {
             var disks: [Disk]?
         }
 
-        typealias Reply = [Line]
         static let entry = CommandEntry(
-            "nvme ls", "Show the hosts that were admitted or have a key, with their disks and paths.",
-            aliases: ["list"],
-            .read { view, _ in CommandResult(lines(view)) })
+            "nvme ls", "Show the hosts that were admitted or have a key, with their disks and paths.", aliases: ["list"]
+        )
 
-        private static func lines(_ view: ClusterView) -> [Line] {
+        func reply(_ view: ClusterView) -> [Line] {
             let reported = view.daemonReports.flatMap { report in
                 (report.paths ?? []).map { (path: $0, gateway: report.name) }
             }
@@ -68,56 +66,64 @@ enum NVMeCommands {
         }
     }
 
-    static func gateways(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(view.records.nvmeGateways)
+    struct ListGateways: ReportHandler {
+        func reply(_ view: ClusterView) -> [NVMeGateway] { view.records.nvmeGateways }
     }
 
-    static func host(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let name = try arguments.required("host")
-        var result = CommandResult(NVMeHost(nqn: name))
-        if let stored = view.records[MonitorRecords.nvmeHostKey(name)] { result.output = stored }
-        return result
-    }
+    struct GetHost: QueryHandler {
+        var host: String
 
-    static func admit(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        var host = try draft.nvmeHost(arguments)
-        try draft.requireRoom(for: host)
-        guard !arguments.input.isEmpty else { return CommandResult("") }
-        guard arguments.input.count <= maxDiskBytes, let disk = try? NVMeDisk(json: arguments.input),
-            UniqueID(disk.uuid) != nil
-        else { throw CommandFailure(EINVAL, "the input is not a disk of at most \(maxDiskBytes) bytes") }
-        // A delayed request must not replace a newer attachment.
-        host.disks.removeAll { $0.uuid == disk.uuid && $0.attachment <= disk.attachment }
-        if !host.disks.contains(where: { $0.uuid == disk.uuid }) { host.disks.append(disk) }
-        guard host.disks.count <= NVMeHost.maxDisks else {
-            throw CommandFailure(EDQUOT, "\(host.nqn) has \(NVMeHost.maxDisks) disks, which is the limit: remove some")
+        func answer(_ view: ClusterView) -> CommandResult {
+            CommandResult(output: view.records[MonitorRecords.nvmeHostKey(host)] ?? NVMeHost(nqn: host).json())
         }
-        host.disks.sort { $0.uuid < $1.uuid }
-        draft.set(host)
-        return CommandResult("")
     }
 
-    /// So many bytes for each disk of a host fit into its record.
+    struct Admit: ChangeHandler {
+        var host: String
+        var input = CommandInput()
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            var host = try draft.nvmeHost(host)
+            try draft.requireRoom(for: host)
+            guard !input.bytes.isEmpty else { return "" }
+            guard input.bytes.count <= maxDiskBytes, let disk = try? NVMeDisk(json: input.bytes),
+                UniqueID(disk.uuid) != nil
+            else { throw CommandFailure(EINVAL, "the input is not a disk of at most \(maxDiskBytes) bytes") }
+            // A delayed request must not replace a newer attachment.
+            host.disks.removeAll { $0.uuid == disk.uuid && $0.attachment <= disk.attachment }
+            if !host.disks.contains(where: { $0.uuid == disk.uuid }) { host.disks.append(disk) }
+            guard host.disks.count <= NVMeHost.maxDisks else {
+                throw CommandFailure(
+                    EDQUOT, "\(host.nqn) has \(NVMeHost.maxDisks) disks, which is the limit: remove some")
+            }
+            host.disks.sort { $0.uuid < $1.uuid }
+            draft.set(host)
+            return ""
+        }
+    }
+
+    /// With this limit for each disk, all disks of a host fit into its record.
     private static let maxDiskBytes = 1000
 
-    static func forget(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        var host = try draft.nvmeHost(arguments)
-        guard let disks = try? [NVMeDisk](json: arguments.input), disks.count <= NVMeHost.maxDisks else {
-            throw CommandFailure(EINVAL, "the input is not a list of at most \(NVMeHost.maxDisks) disks")
+    struct Forget: ChangeHandler {
+        var host: String
+        var input = CommandInput()
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            var host = try draft.nvmeHost(host)
+            guard let disks = try? [NVMeDisk](json: input.bytes), disks.count <= NVMeHost.maxDisks else {
+                throw CommandFailure(EINVAL, "the input is not a list of at most \(NVMeHost.maxDisks) disks")
+            }
+            let ended = Dictionary(disks.map { ($0.uuid, $0.attachment) }, uniquingKeysWith: max)
+            host.disks.removeAll { $0.attachment <= ended[$0.uuid] ?? 0 }
+            draft.set(host)
+            return ""
         }
-        let ended = Dictionary(disks.map { ($0.uuid, $0.attachment) }, uniquingKeysWith: max)
-        host.disks.removeAll { $0.attachment <= ended[$0.uuid] ?? 0 }
-        draft.set(host)
-        return CommandResult("")
     }
 }
 
 extension MonitorRecords {
-    /// Any client can report as a gateway, so only those count that may serve NVMe.
+    /// Any client can report as a gateway, so this lists only those whose key may serve NVMe.
     package var nvmeGateways: [NVMeGateway] {
         var found: [NVMeGateway] = []
         for (_, record) in gateways {
@@ -141,8 +147,7 @@ extension MonitorRecords {
 
 extension MapDraft {
     /// The host that a command is about to change.
-    func nvmeHost(_ arguments: CommandArguments) throws(CommandFailure) -> NVMeHost {
-        let name = try arguments.required("host")
+    func nvmeHost(_ name: String) throws(CommandFailure) -> NVMeHost {
         if let refusal = NVMeHost.refusal(ofName: name) { throw CommandFailure(EINVAL, refusal) }
         try require(.attachments, for: "an NVMe host")
         return records[MonitorRecords.nvmeHostKey(name)].flatMap { try? NVMeHost(json: $0) } ?? NVMeHost(nqn: name)

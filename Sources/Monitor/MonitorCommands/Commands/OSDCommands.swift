@@ -11,157 +11,149 @@ enum OSDCommands {
     /// Registers a store as an OSD. It gets the lowest free ID, and a CRUSH location under the named host, or else
     /// under the host of its machine. `disk` names the disk on this host that several OSDs share. If the same store is
     /// registered again, it gets the same ID.
-    static func registerOSD(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let text = try arguments.required("uuid")
-        guard let uuid = UniqueID(text) else {
-            throw CommandFailure(EINVAL, "'\(Text.short(text))' is not a UUID")
-        }
-        let machine = arguments.optional("machine")
-        let host: String
-        if let machine, arguments.optional("host") == nil {
-            host = draft.map.host(ofMachine: machine)
-        } else {
-            host = try arguments.required("host")
-        }
-        let weight = try weight(arguments)
-        if let known = draft.map.osds.first(where: { $0.value.uuid == uuid })?.key {
-            try AccessCommands.registerKey(known, &draft, arguments)
-            return result(known, "\(known) has this disk already")
-        }
-        guard !view.isOn(.encryptDisks) || arguments.optional("encryption") != nil else {
-            throw CommandFailure(
-                EPERM,
-                "its disk is not encrypted, and osd_encrypt_disks is set: use `nacre disk add`, or give --no-encrypt")
-        }
-        guard
-            let id = (0..<Int32(MapLimits.osds)).lazy.map({ OSDID($0) }).first(where: { draft.map.osds[$0] == nil })
-        else {
-            throw CommandFailure(ENOSPC, "all \(MapLimits.osds) numbers of OSDs are in use: remove one")
-        }
-        // An ID that became free in this epoch can be reused only in the next one.
-        if draft.settled.contains(id) { throw .later }
-        var crush = draft.map.crush
-        do throws(CRUSHError) {
-            if crush.contains(id) { try crush.remove(id) }
-            try crush.add(id, weight: weight, host: host, disk: arguments.optional("disk"))
-            if let detected = arguments.optional("class"), draft.map.supports(.detectedDeviceClasses) {
-                try crush.setDeviceClass(id, to: detected)
-                draft.setRecord(MonitorRecords.detectedClassKey(id), to: Bytes(detected))
+    struct Register: ChangeHandler {
+        var uuid: String
+        var host: String?
+        var machine: String?
+        var encryption: String?
+        var disk: String?
+        var deviceClass: String?
+        var size: NumberArgument<UInt64>?
+        var weight: String?
+        var key: String?
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            guard let uuid = UniqueID(uuid) else { throw CommandFailure(EINVAL, "'\(Text.short(uuid))' is not a UUID") }
+            if host == "" || host == nil && machine == nil { throw .missing("host") }
+            let host = host ?? draft.map.host(ofMachine: machine ?? "")
+            let weight = try crushWeight()
+            if let known = draft.map.osds.first(where: { $0.value.uuid == uuid })?.key {
+                try AccessCommands.registerKey(key, of: known, &draft)
+                return result(known, "\(known) has this disk already")
             }
-        } catch {
-            throw CommandFailure(EINVAL, "\(id) does not fit the CRUSH map: \(error)")
+            guard !view.isOn(.encryptDisks) || encryption != nil else {
+                throw CommandFailure(
+                    EPERM,
+                    "its disk is not encrypted, and osd_encrypt_disks is set: use `nacre disk add`, or give --no-encrypt"
+                )
+            }
+            guard
+                let id = (0..<Int32(MapLimits.osds)).lazy.map({ OSDID($0) }).first(where: { draft.map.osds[$0] == nil })
+            else {
+                throw CommandFailure(ENOSPC, "all \(MapLimits.osds) numbers of OSDs are in use: remove one")
+            }
+            // An ID that became free in this epoch can be reused only in the next one.
+            if draft.settled.contains(id) { throw .later }
+            var crush = draft.map.crush
+            do throws(CRUSHError) {
+                if crush.contains(id) { try crush.remove(id) }
+                try crush.add(id, weight: weight, host: host, disk: disk)
+                if let detected = deviceClass, draft.map.supports(.detectedDeviceClasses) {
+                    try crush.setDeviceClass(id, to: detected)
+                    draft.setRecord(MonitorRecords.detectedClassKey(id), to: Bytes(detected))
+                }
+            } catch {
+                throw CommandFailure(EINVAL, "\(id) does not fit the CRUSH map: \(error)")
+            }
+            var record = OSDRecord(uuid: uuid)
+            record.machine = machine
+            if draft.map.flags.contains(.noIn) { (record.reweight, record.keptReweight) = (0, record.reweight) }
+            draft.updateOSD(id, record)
+            draft.setCRUSH(crush)
+            // A leader of an earlier release may have removed the OSD that had this ID.
+            draft.forgetJournal(of: id)
+            try AccessCommands.registerKey(key, of: id, &draft)
+            return result(id, "\(id) is registered on host \(Text.short(host))")
         }
-        var record = OSDRecord(uuid: uuid)
-        record.machine = machine
-        if draft.map.flags.contains(.noIn) { (record.reweight, record.keptReweight) = (0, record.reweight) }
-        draft.updateOSD(id, record)
-        draft.setCRUSH(crush)
-        // A leader of an earlier release may have removed the OSD that had this ID.
-        draft.forgetJournal(of: id)
-        try AccessCommands.registerKey(id, &draft, arguments)
-        return result(id, "\(id) is registered on host \(Text.short(host))")
+
+        /// The CRUSH weight: `weight` in TiB, or the usual weight for a disk of `size` bytes.
+        private func crushWeight() throws(CommandFailure) -> CRUSHWeight {
+            if let size = try size?.value(in: 0...UInt64.max) { return CRUSHWeight(capacity: ByteCount(size)) }
+            guard let weight, !weight.isEmpty else { throw .missing("weight") }
+            return try CRUSHCommands.parseWeight(weight)
+        }
     }
 
     private static func result(_ id: OSDID, _ message: String) -> CommandResult {
-        var result = CommandResult(message)
         // A plain number is valid JSON, and scripts expect it.
-        result.output = Bytes("\(id.rawValue)")
-        return result
+        CommandResult(message, output: Bytes("\(id.rawValue)"))
     }
 
-    /// The CRUSH weight: `weight` in TiB, or the usual weight for a disk of `size` bytes.
-    private static func weight(_ arguments: CommandArguments) throws(CommandFailure) -> CRUSHWeight {
-        if let size = try arguments.number("size", in: 0...UInt64.max) {
-            return CRUSHWeight(capacity: ByteCount(size))
-        }
-        return try CRUSHCommands.parseWeight(arguments.required("weight"))
-    }
-
-    struct Remove: ClusterCommand {
-        static let entry = CommandEntry(
-            "osd rm", "Remove OSDs that are down from the map, if no PG may need them.", .change(remove))
+    struct Remove: ClusterCommand, ChangeHandler {
+        static let entry = CommandEntry("osd rm", "Remove OSDs that are down from the map, if no PG may need them.")
         @OptionGroup var osds: OSDSelector
         @Flag(help: "Give up the data that only they have.") var yesIReallyMeanIt = false
-        var arguments: [String: String] { osds.arguments.adding("yes-i-really-mean-it", if: yesIReallyMeanIt) }
+
+        /// Removes OSDs from the map and from the CRUSH map. Data that only they have is given up, as with `osd lost`.
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            var done: [String] = []
+            var used: Set<OSDID> = []
+            for id in try osds.ids() {
+                if draft.settled.contains(id) { throw .later }
+                guard let record = draft.map.osds[id] else {
+                    done.append("\(id) does not exist")
+                    continue
+                }
+                guard !record.isUp else {
+                    throw CommandFailure(EBUSY, "\(id) is up: stop its daemon before it is removed")
+                }
+                if draft.map.crush.contains(id) {
+                    var crush = draft.map.crush
+                    do throws(CRUSHError) { try crush.remove(id) } catch {
+                        throw CommandFailure(EBUSY, "\(id) cannot leave the CRUSH map: \(error)")
+                    }
+                    draft.setCRUSH(crush)
+                }
+                draft.remove(id)
+                done.append("\(id) is removed")
+                // An OSD that was never up has no data.
+                if record.upFrom != .none { used.insert(id) }
+            }
+            if !used.isEmpty, !yesIReallyMeanIt { try OSDSafety.checkRemoval(of: used, view) }
+            return CommandResult(done.joined(separator: ", "))
+        }
     }
 
-    struct Purge: ClusterCommand {
-        static let entry = CommandEntry("osd purge", "The same as 'osd rm'.", .change(remove))
+    struct Purge: ClusterCommand, CommandAlias {
+        typealias Handler = Remove
+        static let entry = CommandEntry("osd purge", "The same as 'osd rm'.")
         @OptionGroup var osds: OSDSelector
         @Flag(help: "Give up the data that only they have.") var yesIReallyMeanIt = false
         @Flag(help: ArgumentHelp("Accepted for scripts, without effect.", visibility: .hidden))
         var force = false
-        var arguments: [String: String] { osds.arguments.adding("yes-i-really-mean-it", if: yesIReallyMeanIt) }
+        static let wire: WireFields = ["force": .unsent]
     }
 
-    /// Removes OSDs from the map and from the CRUSH map. Data that only they have is given up, as with `osd lost`.
-    static func remove(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        var done: [String] = []
-        var used: Set<OSDID> = []
-        for id in try arguments.osds() {
-            if draft.settled.contains(id) { throw .later }
-            guard let record = draft.map.osds[id] else {
-                done.append("\(id) does not exist")
-                continue
-            }
-            guard !record.isUp else {
-                throw CommandFailure(EBUSY, "\(id) is up: stop its daemon before it is removed")
-            }
-            if draft.map.crush.contains(id) {
-                var crush = draft.map.crush
-                do throws(CRUSHError) { try crush.remove(id) } catch {
-                    throw CommandFailure(EBUSY, "\(id) cannot leave the CRUSH map: \(error)")
-                }
-                draft.setCRUSH(crush)
-            }
-            draft.remove(id)
-            done.append("\(id) is removed")
-            // An OSD that was never up has no data.
-            if record.upFrom != .none { used.insert(id) }
-        }
-        if !used.isEmpty, !arguments.flag("yes-i-really-mean-it") { try OSDSafety.checkRemoval(of: used, view) }
-        return CommandResult(done.joined(separator: ", "))
-    }
-
-    struct In: ClusterCommand {
+    struct In: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
             "osd in", "Mark OSDs in, so that they get data again; `all` for all of them.",
-            script: CephFormat(.allOfCeph), .change(markIn))
+            script: CephFormat(.allOfCeph))
         @OptionGroup var osds: OSDSelector
-        var arguments: [String: String] { osds.arguments }
+        var caller = Caller()
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            try reweight(osds, &draft, caller, to: OSDRecord.fullReweight, "in")
+        }
     }
 
-    static func markIn(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        try reweight(&draft, arguments, to: OSDRecord.fullReweight, "in")
-    }
-
-    struct Out: ClusterCommand {
+    struct Out: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
-            "osd out", "Mark OSDs out, so that their data moves to others.", script: CephFormat(.allOfCeph),
-            .change(markOut))
+            "osd out", "Mark OSDs out, so that their data moves to others.", script: CephFormat(.allOfCeph))
         @OptionGroup var osds: OSDSelector
-        var arguments: [String: String] { osds.arguments }
-    }
+        var caller = Caller()
 
-    static func markOut(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        try reweight(&draft, arguments, to: 0, "out")
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            try reweight(osds, &draft, caller, to: 0, "out")
+        }
     }
 
     private static func reweight(
-        _ draft: inout MapDraft, _ arguments: CommandArguments, to weight: UInt32, _ argument: String
+        _ osds: OSDSelector, _ draft: inout MapDraft, _ caller: Caller, to weight: UInt32, _ argument: String
     ) throws(CommandFailure) -> CommandResult {
         var done: [String] = []
-        for id in try arguments.osds(in: weight > 0 ? draft.map : nil) {
+        for id in try osds.ids(in: weight > 0 ? draft.map : nil) {
             // A playbook that runs again may name an OSD that is already removed.
-            if arguments.isOfCeph, draft.map.osds[id] == nil {
+            if caller.isOfCeph, draft.map.osds[id] == nil {
                 done.append("\(id) does not exist")
                 continue
             }
@@ -180,84 +172,65 @@ enum OSDCommands {
         return CommandResult(done.joined(separator: ", "))
     }
 
-    struct ClearRepairs: ClusterCommand {
+    struct ClearRepairs: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
-            "osd clear-repairs", "Forget the damaged copies that OSDs had, which ends OSD_TOO_MANY_REPAIRS.",
-            .change(clearRepairs))
+            "osd clear-repairs", "Forget the damaged copies that OSDs had, which ends OSD_TOO_MANY_REPAIRS.")
         @OptionGroup var osds: OSDSelector
-        var arguments: [String: String] { osds.arguments }
-    }
 
-    static func clearRepairs(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let osds = try arguments.osds(in: draft.map).sorted()
-        for osd in osds {
-            guard draft.map.osds[osd] != nil else { throw CommandFailure(ENOENT, "\(osd) does not exist") }
-            var count = draft.records.repairs(of: osd)
-            count.total = 0
-            draft.setRepairs(of: osd, to: count)
-        }
-        return CommandResult("cleared the repairs of \(osds.map(\.description).joined(separator: ", "))")
-    }
-
-    struct Down: ClusterCommand {
-        static let entry = CommandEntry(
-            "osd down", "Mark OSDs down. One that is alive comes up again.", .change(markDown))
-        @OptionGroup var osds: OSDSelector
-        var arguments: [String: String] { osds.arguments }
-    }
-
-    /// Marks OSDs down. A daemon that is alive notices this, and comes up again in a later epoch.
-    static func markDown(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        var done: [String] = []
-        for id in try arguments.osds() {
-            if draft.settled.contains(id) { throw .later }
-            var record = try draft.map.existing(id)
-            guard record.isUp else {
-                done.append("\(id) is down already")
-                continue
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let osds = try osds.ids(in: draft.map).sorted()
+            for osd in osds {
+                guard draft.map.osds[osd] != nil else { throw CommandFailure(ENOENT, "\(osd) does not exist") }
+                var count = draft.records.repairs(of: osd)
+                count.total = 0
+                draft.setRepairs(of: osd, to: count)
             }
-            record.markDown(in: draft.epoch, isDead: false)
-            draft.updateOSD(id, record)
-            done.append("marked down \(id)")
+            return "cleared the repairs of \(osds.map(\.description).joined(separator: ", "))"
         }
-        return CommandResult(done.joined(separator: ", "))
+    }
+
+    struct Down: ClusterCommand, ChangeHandler {
+        static let entry = CommandEntry("osd down", "Mark OSDs down. One that is alive comes up again.")
+        @OptionGroup var osds: OSDSelector
+
+        /// Marks OSDs down. A daemon that is alive notices this, and comes up again in a later epoch.
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            var done: [String] = []
+            for id in try osds.ids() {
+                if draft.settled.contains(id) { throw .later }
+                var record = try draft.map.existing(id)
+                guard record.isUp else {
+                    done.append("\(id) is down already")
+                    continue
+                }
+                record.markDown(in: draft.epoch, isDead: false)
+                draft.updateOSD(id, record)
+                done.append("marked down \(id)")
+            }
+            return CommandResult(done.joined(separator: ", "))
+        }
     }
 
     // MARK: Reports
 
-    struct List: ClusterCommand {
-        typealias Reply = [Int32]
-        static let entry = CommandEntry("osd ls", "Show the numbers of all OSDs.", .read(list))
+    struct List: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("osd ls", "Show the numbers of all OSDs.")
+
+        func reply(_ view: ClusterView) -> [Int32] { view.map.osdsInOrder.map(\.id.rawValue) }
     }
 
-    static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(view.map.osdsInOrder.map(\.id.rawValue))
-    }
-
-    struct Stat: ClusterCommand {
-        typealias Reply = OSDCounts
+    struct Stat: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "osd stat", "Show how many OSDs there are.", script: CephFormat(.programs, CephStatusReports.osdStat),
-            .read(stat))
+            "osd stat", "Show how many OSDs there are.", script: CephFormat(.programs, CephStatusReports.osdStat))
         func text(_ counts: OSDCounts) -> String { "\(counts.text); epoch: e\(counts.epoch)" }
+
+        func reply(_ view: ClusterView) -> OSDCounts { view.osdCounts }
     }
 
-    static func stat(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(view.osdCounts)
-    }
+    struct Dump: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("osd dump", "Show the map.", script: CephFormat(.programs, CephMapReports.dump))
 
-    struct Dump: ClusterCommand {
-        typealias Reply = MapDump
-        static let entry = CommandEntry(
-            "osd dump", "Show the map.", script: CephFormat(.programs, CephMapReports.dump), .read(dump))
-    }
-
-    static func dump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(report(view))
+        func reply(_ view: ClusterView) -> MapDump { report(view) }
     }
 
     static func report(_ view: ClusterView) -> MapDump {
@@ -294,54 +267,35 @@ enum OSDCommands {
 
     // MARK: Weights
 
-    struct Reweight: ClusterCommand {
+    struct Reweight: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
-            "osd reweight", "Set the share of its CRUSH weight that an OSD uses, from 0.0 (out) to 1.0.",
-            .change(reweight))
+            "osd reweight", "Set the share of its CRUSH weight that an OSD uses, from 0.0 (out) to 1.0.")
         @OptionGroup var share: OSDWithFraction
-        var arguments: [String: String] { share.arguments }
-    }
 
-    /// Sets the share of its CRUSH weight that an OSD uses: 0 is out, 1 is in.
-    static func reweight(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let (id, value) = try idAndShare(arguments)
-        var record = try draft.map.existing(id)
-        (record.reweight, record.keptReweight) = (value, nil)
-        if record != draft.map.osds[id] { draft.set(id, record) }
-        return CommandResult(
-            "reweighted \(id) to \(CRUSHCommands.decimalFromFixedPoint(value)) (\(String(value, radix: 16)))")
-    }
-
-    struct PrimaryAffinity: ClusterCommand {
-        static let entry = CommandEntry(
-            "osd primary-affinity", "Set how many of its PGs an OSD leads as primary, from 0.0 (none) to 1.0.",
-            .change(setPrimaryAffinity))
-        @OptionGroup var share: OSDWithFraction
-        var arguments: [String: String] { share.arguments }
-    }
-
-    /// Sets the primary affinity: the share of an OSD's PGs for which it is the primary.
-    static func setPrimaryAffinity(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let (id, value) = try idAndShare(arguments)
-        var record = try draft.map.existing(id)
-        record.primaryAffinity = value
-        if record != draft.map.osds[id] { draft.set(id, record) }
-        return CommandResult(
-            "set \(id) primary-affinity to \(CRUSHCommands.decimalFromFixedPoint(value)) (\(String(value, radix: 16)))")
-    }
-
-    /// An OSD and a number from 0 to 1, truncated to 16.16 fixed point as Ceph's tools do.
-    private static func idAndShare(_ arguments: CommandArguments) throws(CommandFailure) -> (OSDID, UInt32) {
-        let id = try arguments.osd()
-        let text = try arguments.required("weight")
-        guard let share = Float(text), share >= 0, share <= 1 else {
-            throw CommandFailure(EINVAL, "the weight is '\(Text.short(text))': give a number from 0.0 to 1.0")
+        /// Sets the share of its CRUSH weight that an OSD uses: 0 is out, 1 is in.
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let (id, value) = try share.parsed()
+            var record = try draft.map.existing(id)
+            (record.reweight, record.keptReweight) = (value, nil)
+            if record != draft.map.osds[id] { draft.set(id, record) }
+            return "reweighted \(id) to \(CRUSHCommands.decimalFromFixedPoint(value)) (\(String(value, radix: 16)))"
         }
-        return (id, UInt32(share * 65536))
+    }
+
+    struct PrimaryAffinity: ClusterCommand, ChangeHandler {
+        static let entry = CommandEntry(
+            "osd primary-affinity", "Set how many of its PGs an OSD leads as primary, from 0.0 (none) to 1.0.")
+        @OptionGroup var share: OSDWithFraction
+
+        /// Sets the primary affinity: the share of an OSD's PGs for which it is the primary.
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let (id, value) = try share.parsed()
+            var record = try draft.map.existing(id)
+            record.primaryAffinity = value
+            if record != draft.map.osds[id] { draft.set(id, record) }
+            return
+                "set \(id) primary-affinity to \(CRUSHCommands.decimalFromFixedPoint(value)) (\(String(value, radix: 16)))"
+        }
     }
 }
 

@@ -7,26 +7,26 @@ import Wire
 
 /// Checks before an OSD is stopped, destroyed or given up.
 enum OSDSafety {
-    struct OkToStop: ClusterCommand {
+    struct OkToStop: ClusterCommand, QueryHandler {
         static let entry = CommandEntry(
             "osd ok-to-stop", "Check whether all data stays available if OSDs are stopped.",
-            script: CephFormat(.programsAndCeph, okToStopForScripts), .read(okToStop))
+            script: CephFormat(.programsAndCeph, okToStopForScripts))
         @OptionGroup var osds: OSDSelector
         @Option(help: ArgumentHelp("For scripts written for Ceph: no further OSDs are suggested.", visibility: .hidden))
-        var max: Int?
-        var arguments: [String: String] { osds.arguments }
-    }
+        var max: NumberArgument<Int>?
+        static let wire: WireFields = ["max": .unsent]
 
-    /// Checks whether these OSDs can be stopped together. They cannot if a PG would become inactive, or would be left
-    /// with incomplete copies.
-    static func okToStop(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let osds = try existingOSDs(arguments, view)
-        for pool in view.map.poolsInOrder {
-            for state in affectedPGs(by: osds, in: pool, view) {
-                if let refusal = refusal(toStop: osds, state, in: pool) { throw refusal }
+        /// Checks whether these OSDs can be stopped together. They cannot if a PG would become inactive, or would be left
+        /// with incomplete copies.
+        func answer(_ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let osds = try existingOSDs(osds, view)
+            for pool in view.map.poolsInOrder {
+                for state in affectedPGs(by: osds, in: pool, view) {
+                    if let refusal = refusal(toStop: osds, state, in: pool) { throw refusal }
+                }
             }
+            return "\(formatNames(osds)) can be stopped"
         }
-        return CommandResult("\(formatNames(osds)) can be stopped")
     }
 
     /// The PGs of a pool that may need these OSDs.
@@ -64,22 +64,20 @@ enum OSDSafety {
             ? busy(": run `pg repair \(state.id)` first") : nil
     }
 
-    struct SafeToDestroy: ClusterCommand {
+    struct SafeToDestroy: ClusterCommand, QueryHandler {
         static let entry = CommandEntry(
             "osd safe-to-destroy", "Check whether all data of OSDs is complete elsewhere.",
-            script: CephFormat(.programsAndCeph, safeToDestroyForScripts), .read(safeToDestroy))
+            script: CephFormat(.programsAndCeph, safeToDestroyForScripts))
         @OptionGroup var osds: OSDSelector
-        var arguments: [String: String] { osds.arguments }
-    }
+        var caller = Caller()
 
-    /// Checks whether everything on these OSDs has complete copies elsewhere.
-    static func safeToDestroy(
-        _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let osds = try existingOSDs(arguments, view)
-        try requirePGReports(view)
-        try checkNoDataRemains(osds, view)
-        return CommandResult("\(formatNames(osds)) can be destroyed")
+        /// Checks whether everything on these OSDs has complete copies elsewhere.
+        func answer(_ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let osds = try existingOSDs(osds, view)
+            try requirePGReports(view)
+            try checkNoDataRemains(osds, view)
+            return "\(formatNames(osds)) can be destroyed"
+        }
     }
 
     /// A new leader does not know the state of all PGs yet, but soon receives the reports.
@@ -136,43 +134,38 @@ enum OSDSafety {
         }
     }
 
-    struct Lost: ClusterCommand {
+    struct Lost: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
-            "osd lost", "Declare that OSDs will never come back, and give up the data that only they have.",
-            .change(markLost))
+            "osd lost", "Declare that OSDs will never come back, and give up the data that only they have.")
         @OptionGroup var osds: OSDSelector
         @Flag(help: "Confirm that they will never come back.") var yesIReallyMeanIt = false
-        var arguments: [String: String] { osds.arguments.adding("yes-i-really-mean-it", if: yesIReallyMeanIt) }
-    }
 
-    /// `osd lost`: gives up the data that exists only on down OSDs, so that PGs continue without it.
-    static func markLost(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        guard arguments.flag("yes-i-really-mean-it") else {
-            throw CommandFailure(
-                EPERM, "lost gives up every write that only this OSD has: add --yes-i-really-mean-it")
-        }
-        var done: [String] = []
-        for id in try arguments.osds() {
-            if draft.settled.contains(id) { throw .later }
-            var record = try draft.map.existing(id)
-            guard !record.isUp else {
-                throw CommandFailure(EBUSY, "\(id) is up: its data is not lost")
+        /// `osd lost`: gives up the data that exists only on down OSDs, so that PGs continue without it.
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            guard yesIReallyMeanIt else {
+                throw CommandFailure(
+                    EPERM, "lost gives up every write that only this OSD has: add --yes-i-really-mean-it")
             }
-            record.lostAt = draft.epoch
-            draft.set(id, record)
-            // Any copy of the OSD's disk is now acceptable, however old.
-            draft.forgetJournal(of: id)
-            done.append("marked \(id) lost in epoch \(draft.epoch)")
+            var done: [String] = []
+            for id in try osds.ids() {
+                if draft.settled.contains(id) { throw .later }
+                var record = try draft.map.existing(id)
+                guard !record.isUp else {
+                    throw CommandFailure(EBUSY, "\(id) is up: its data is not lost")
+                }
+                record.lostAt = draft.epoch
+                draft.set(id, record)
+                // Any copy of the OSD's disk is now acceptable, however old.
+                draft.forgetJournal(of: id)
+                done.append("marked \(id) lost in epoch \(draft.epoch)")
+            }
+            return CommandResult(done.joined(separator: ", "))
         }
-        return CommandResult(done.joined(separator: ", "))
     }
 
-    private static func existingOSDs(
-        _ arguments: CommandArguments, _ view: ClusterView
-    ) throws(CommandFailure) -> Set<OSDID> {
-        let osds = try arguments.osds()
+    private static func existingOSDs(_ selector: OSDSelector, _ view: ClusterView) throws(CommandFailure) -> Set<OSDID>
+    {
+        let osds = try selector.ids()
         for id in osds { _ = try view.map.existing(id) }
         return Set(osds)
     }

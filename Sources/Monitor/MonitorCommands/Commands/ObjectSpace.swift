@@ -5,21 +5,19 @@ import Wire
 
 /// `rados df`: what each pool holds, and how clients have used it.
 enum ObjectSpace {
-    struct Free: ClusterCommand {
-        typealias Reply = CephReport
+    struct Free: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
             "rados df", "Show what pools hold, and what was read and written.", wireCommand: "df", root: "stats",
-            script: CephFormat(.all), .read(SpaceCommands.showUsage))
+            script: CephFormat(.all))
         @Option(name: .shortAndLong, help: "Only this pool.") var pool: Name?
-        var arguments: [String: String] {
-            var arguments = ["what": "objects"]
-            arguments["pool"] = pool?.text
-            return arguments
-        }
+        var what: String? = "objects"
+        static let wire: WireFields = ["pool": .nonEmpty]
+
+        func reply(_ view: ClusterView) throws(CommandFailure) -> CephReport { try show(view, of: pool) }
     }
 
-    static func show(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let only = arguments.optional("pool") == nil ? nil : try view.map.existingPool(arguments.name("pool")).id
+    static func show(_ view: ClusterView, of name: Name?) throws(CommandFailure) -> CephReport {
+        let only = try name.map(view.map.existingPool)?.id
         let all = view.map.pools.values.sorted { $0.name.text < $1.name.text }
         var (rows, fields) = ([[String]](), [JSONFields]())
         var total: UInt64 = 0
@@ -53,15 +51,14 @@ enum ObjectSpace {
             "WR", "USED COMPR", "UNDER COMPR",
         ]
         let table = TextFormat.table([("POOL_NAME", .left)] + titles.map { ($0, .right) }, rows)
-        return CommandResult(
-            CephReport(
-                [
-                    "pools": fields, "total_objects": total, "total_used": counts.bytesUsed >> 10,
-                    "total_avail": counts.bytesAvail >> 10, "total_space": counts.bytesTotal >> 10,
-                ] as JSONFields,
-                text: table + "\ntotal_objects    \(total)\ntotal_used       \(TextFormat.bytes(counts.bytesUsed))\n"
-                    + "total_avail      \(TextFormat.bytes(counts.bytesAvail))\n"
-                    + "total_space      \(TextFormat.bytes(counts.bytesTotal))\n"))
+        return CephReport(
+            [
+                "pools": fields, "total_objects": total, "total_used": counts.bytesUsed >> 10,
+                "total_avail": counts.bytesAvail >> 10, "total_space": counts.bytesTotal >> 10,
+            ] as JSONFields,
+            text: table + "\ntotal_objects    \(total)\ntotal_used       \(TextFormat.bytes(counts.bytesUsed))\n"
+                + "total_avail      \(TextFormat.bytes(counts.bytesAvail))\n"
+                + "total_space      \(TextFormat.bytes(counts.bytesTotal))\n")
     }
 
     /// Sums of the numbers that primaries report.

@@ -5,37 +5,42 @@ import Wire
 
 /// `overview`: health, hosts and disks, the images in use, and the log, in one answer.
 enum OverviewCommands {
-    struct Show: ClusterCommand {
-        typealias Reply = Overview
+    struct Show: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "overview", "Show health, disks, the images in use and the log; `nacre top` refreshes it.",
-            .read(show))
-    }
+            "overview", "Show health, disks, the images in use and the log; `nacre top` refreshes it.")
 
-    static func show(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(
+        func reply(_ view: ClusterView) -> Overview {
             Overview(
                 time: view.wallSeconds, fsid: view.map.cluster.description, health: view.health,
                 monitors: view.monitors.mons, osdmap: view.osdCounts, pgmap: view.pgCounts,
                 gateways: view.gatewayCounts, hosts: hostsWithDisks(view), images: imagesInUse(view.gateways),
-                log: view.newestLines(MonitorBounds.overviewLines), details: details(view)))
+                log: view.newestLines(MonitorBounds.overviewLines), details: details(view))
+        }
     }
 
     /// The queries that only the dashboard sends.
-    static let functions: [String: CommandTable.Function] = [
-        Overview.imagesCommand: .read { view, _ in CommandResult(imagesInUse(view.gateways)) },
-        FileSystemOverview.command: .read { view, _ in CommandResult(FileSystemOverview(view)) },
-        UsageHistory.Series.command: .read(history),
+    static let handlers: [String: any CommandHandler.Type] = [
+        Overview.imagesCommand: Images.self, FileSystemOverview.command: Files.self,
+        UsageHistory.Series.command: History.self,
     ]
 
-    private static func history(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure)
-        -> CommandResult
-    {
-        let name = try arguments.required("range")
-        guard let range = UsageHistory.Range(rawValue: name) else {
-            throw CommandFailure(EINVAL, "there is no range '\(Text.short(name))': give hour, day or month")
+    struct Images: ReportHandler {
+        func reply(_ view: ClusterView) -> [Overview.Image] { imagesInUse(view.gateways) }
+    }
+
+    struct Files: ReportHandler {
+        func reply(_ view: ClusterView) -> FileSystemOverview { FileSystemOverview(view) }
+    }
+
+    struct History: ReportHandler {
+        var range: String
+
+        func reply(_ view: ClusterView) throws(CommandFailure) -> UsageHistory.Series {
+            guard let range = UsageHistory.Range(rawValue: range) else {
+                throw CommandFailure(EINVAL, "there is no range '\(Text.short(range))': give hour, day or month")
+            }
+            return view.usage.series(range, now: view.wallSeconds)
         }
-        return CommandResult(view.usage.series(range, now: view.wallSeconds))
     }
 
     private static func details(_ view: ClusterView) -> Overview.Details {

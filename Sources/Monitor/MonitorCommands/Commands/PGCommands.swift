@@ -7,34 +7,23 @@ import Wire
 
 /// `pg …` and `osd map`: where PGs and objects are, and their state.
 enum PGCommands {
-    struct Stat: ClusterCommand {
-        typealias Reply = PGCounts
+    struct Stat: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "pg stat", "Show how many PGs are in which state.", script: CephFormat(.programs, CephPGReports.stat),
-            .read(stat))
+            "pg stat", "Show how many PGs are in which state.", script: CephFormat(.programs, CephPGReports.stat))
+
+        func reply(_ view: ClusterView) -> PGCounts { view.pgCounts }
     }
 
-    static func stat(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(view.pgCounts)
-    }
-
-    struct Dump: ClusterCommand {
-        typealias Reply = PGDump
-        static let entry = CommandEntry(
-            "pg dump", "Show every PG.", script: CephFormat(.all, CephPGReports.dump), .read(dump))
+    struct Dump: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("pg dump", "Show every PG.", script: CephFormat(.all, CephPGReports.dump))
         @Argument(help: "Only a part: pgs, pgs_brief, pools, osds or summary. Default: all.")
         var parts: [CephPGReports.Part] = []
-        var arguments: [String: String] {
-            parts.isEmpty ? [:] : ["what": parts.map(\.rawValue).joined(separator: " ")]
+        var caller = Caller()
+        static let wire: WireFields = ["parts": .nonEmpty("what")]
+
+        func reply(_ view: ClusterView) -> PGDump {
+            PGDump(epoch: view.map.epoch.rawValue, pgStats: view.allStates.map(PGCommands.entry), pgReady: true)
         }
-    }
-
-    static func dump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(report(view))
-    }
-
-    static func report(_ view: ClusterView) -> PGDump {
-        PGDump(epoch: view.map.epoch.rawValue, pgStats: view.allStates.map(entry), pgReady: true)
     }
 
     /// A PG in the reply to `pg dump`.
@@ -50,40 +39,33 @@ enum PGCommands {
             lastDeepScrubStamp: state.statistics.map { Text.time($0.lastDeepScrub) })
     }
 
-    struct MapObject: ClusterCommand {
-        typealias Reply = ObjectMapping
-        static let entry = CommandEntry("osd map", "Show where an object is, or would be.", .read(mapObject))
+    struct MapObject: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("osd map", "Show where an object is, or would be.")
         @Argument(help: "The pool's name.") var pool: Name
         @Argument(help: "The object's name.") var object: String
         @Argument(help: "Its namespace.") var namespace: String?
-        var arguments: [String: String] {
-            var arguments = ["pool": pool.text, "object": object]
-            arguments["nspace"] = namespace
-            return arguments
-        }
-    }
+        static let wire: WireFields = ["namespace": "nspace"]
 
-    /// Where an object is, or would be.
-    static func mapObject(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let pool = try view.map.existingPool(arguments.name("pool"))
-        let objectName = try arguments.required("object")
-        var bytes = Array(objectName.utf8)
-        let namespace = arguments.optional("nspace") ?? ""
-        if !namespace.isEmpty { bytes = Array(namespace.utf8) + [ObjectName.namespaceSeparator] + bytes }
-        guard let object = ObjectName(bytes) else {
-            throw CommandFailure(
-                ENAMETOOLONG, "the name has \(objectName.utf8.count) bytes, the limit is \(ObjectName.limit)")
-        }
-        let hash = pool.hash(of: object)
-        let pg = pool.group(ofHash: hash)
-        let placement = view.map.placement(of: pg)
-        return CommandResult(
-            ObjectMapping(
+        /// Where an object is, or would be.
+        func reply(_ view: ClusterView) throws(CommandFailure) -> ObjectMapping {
+            let pool = try view.map.existingPool(pool)
+            var bytes = Array(object.utf8)
+            let namespace = namespace ?? ""
+            if !namespace.isEmpty { bytes = Array(namespace.utf8) + [ObjectName.namespaceSeparator] + bytes }
+            guard let name = ObjectName(bytes) else {
+                throw CommandFailure(
+                    ENAMETOOLONG, "the name has \(object.utf8.count) bytes, the limit is \(ObjectName.limit)")
+            }
+            let hash = pool.hash(of: name)
+            let pg = pool.group(ofHash: hash)
+            let placement = view.map.placement(of: pg)
+            return ObjectMapping(
                 epoch: view.map.epoch.rawValue, pool: pool.name, poolId: pool.id.rawValue,
-                objname: namespace.isEmpty ? objectName : "\(namespace)/\(objectName)",
+                objname: namespace.isEmpty ? object : "\(namespace)/\(object)",
                 rawPgid: PGID(pool: pool.id, seed: hash).description, pgid: pg.description,
                 up: placement.up.map(\.rawValue), upPrimary: placement.upPrimary?.rawValue ?? -1,
-                acting: placement.acting.map(\.rawValue), actingPrimary: placement.primary?.rawValue ?? -1))
+                acting: placement.acting.map(\.rawValue), actingPrimary: placement.primary?.rawValue ?? -1)
+        }
     }
 }
 

@@ -5,39 +5,37 @@ import Wire
 
 /// `osd perf`: how fast each OSD is.
 enum PerformanceCommands {
-    struct Show: ClusterCommand {
-        typealias Reply = PerformanceReport
+    struct Show: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
             "osd perf", "Show how long writes take on the disk of each OSD.",
-            discussion: "The two columns are equal, because writes are committed and applied in one step.", .read(show))
-    }
+            discussion: "The two columns are equal, because writes are committed and applied in one step.")
 
-    static func show(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let infos = view.map.osdsInOrder.compactMap { id, record -> PerformanceReport.OSD? in
-            guard record.isUp, let reported = view.watch.reports[id]?.statistics.performance else { return nil }
-            let latency = reported.commitMilliseconds
-            return .init(
-                id: id.rawValue,
-                perfStats: .init(
-                    commitLatencyMs: latency, applyLatencyMs: latency, commitLatencyNs: UInt64(latency) * 1_000_000,
-                    applyLatencyNs: UInt64(latency) * 1_000_000))
+        func reply(_ view: ClusterView) -> PerformanceReport {
+            let infos = view.map.osdsInOrder.compactMap { id, record -> PerformanceReport.OSD? in
+                guard record.isUp, let reported = view.watch.reports[id]?.statistics.performance else { return nil }
+                let latency = reported.commitMilliseconds
+                return .init(
+                    id: id.rawValue,
+                    perfStats: .init(
+                        commitLatencyMs: latency, applyLatencyMs: latency, commitLatencyNs: UInt64(latency) * 1_000_000,
+                        applyLatencyNs: UInt64(latency) * 1_000_000))
+            }
+            return PerformanceReport(osdstats: .init(osdPerfInfos: infos))
         }
-        return CommandResult(PerformanceReport(osdstats: .init(osdPerfInfos: infos)))
     }
 
     /// Each OSD's report on the images that Ceph's clients use, unchanged. Gateways send their names, and only one of
     /// them gets the reports to export to Prometheus, so that nothing is counted twice.
-    static func imageUseReports(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure)
-        -> CommandResult
-    {
-        let gateway = arguments.optional("gateway")
-        guard gateway == nil || view.watch.awaited.isEmpty else {
-            throw CommandFailure(EAGAIN, "some OSDs have not reported yet")
+    struct ImageUse: QueryHandler {
+        var gateway: String?
+
+        func answer(_ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            guard gateway == nil || view.watch.awaited.isEmpty else {
+                throw CommandFailure(EAGAIN, "some OSDs have not reported yet")
+            }
+            let isAnswered = gateway == nil || gateway == view.gateways.cephClientTracker
+            let reports = isAnswered ? view.watch.reports.values.map(\.statistics.images).filter { !$0.isEmpty } : []
+            return CommandResult(output: .encoding { $0.writeArray(reports) { $0.writeBytes($1) } })
         }
-        let isAnswered = gateway == nil || gateway == view.gateways.cephClientTracker
-        let reports = isAnswered ? view.watch.reports.values.map(\.statistics.images).filter { !$0.isEmpty } : []
-        var result = CommandResult("")
-        result.output = .encoding { $0.writeArray(reports) { $0.writeBytes($1) } }
-        return result
     }
 }

@@ -1,3 +1,4 @@
+import Protocol
 import Wire
 
 /// The commands that wait for a check of whether images need a pool.
@@ -7,9 +8,10 @@ package enum PoolInspection {
 
     /// The pool that a command would delete; nil for other commands, and for one that is refused anyway.
     package static func pool(_ command: String, _ arguments: [String: String]) -> Name? {
-        guard ["osd pool delete", "osd pool rm"].contains(command), arguments["yes-i-really-really-mean-it"] != nil,
-            arguments[skip] != "true", let name = arguments["pool"], arguments["pool2"] == name
+        let request = CommandRequest(number: 0, words: [], arguments: arguments)
+        guard PoolCommands.Delete.entry.spellings.contains(command), let delete = try? PoolCommands.Delete(request),
+            delete.yesIReallyReallyMeanIt, !delete.withoutCheck, delete.again == delete.name
         else { return nil }
-        return Name(name)
+        return delete.name
     }
 }

@@ -78,7 +78,7 @@ enum PoolOptions {
                 throw CommandFailure(EINVAL, "\(name) has \(given.utf8.count) bytes, the limit is \(MapLimits.name)")
             }
             try draft.setOption(name, of: pool.id, to: given)
-            return CommandResult("\(done), which has no effect: \(reason)")
+            return "\(done), which has no effect: \(reason)"
         case .fixed(let value, let reason):
             guard normalizedBoolean(given) == normalizedBoolean(value) || given == value else {
                 throw CommandFailure(EOPNOTSUPP, "\(name) is always \(value) here: \(reason)")
@@ -117,22 +117,21 @@ enum PoolOptions {
     // MARK: Queries
 
     /// `osd pool get`: the requested variable, or all.
-    static func get(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        if arguments.optional("key") == "noautoscale" {
+    static func get(_ view: ClusterView, _ command: PoolCommands.Get) throws(CommandFailure) -> CephReport {
+        if command.key == "noautoscale" {
             let isSet = view.map.flags.contains(.noAutoscale)
-            return CommandResult(
-                CephReport(["noautoscale": isSet] as JSONFields, text: "noautoscale is \(isSet ? "on" : "off")\n"))
+            return CephReport(["noautoscale": isSet] as JSONFields, text: "noautoscale is \(isSet ? "on" : "off")\n")
         }
-        let pool = try view.map.existingPool(arguments.name("pool"))
-        let variable = arguments.optional("var") ?? "all"
+        let pool = try view.map.existingPool(command.name)
+        let variable = command.variable ?? "all"
         let rule = view.map.crush.rule(RuleID(pool.rule))?.name ?? "\(pool.rule)"
         var values: [(name: String, json: any JSONPart, text: String)] = [
             ("size", Int(pool.size), "\(pool.size)"), ("min_size", Int(pool.minSize), "\(pool.minSize)"),
             ("pg_num", pool.groupCount, "\(pool.groupCount)"),
             ("pgp_num", pool.placementGroupCount, "\(pool.placementGroupCount)"),
-            arguments.isOfCeph ? ("crush_rule", rule, rule) : ("crush_rule", pool.rule, "\(pool.rule)"),
+            command.caller.isOfCeph ? ("crush_rule", rule, rule) : ("crush_rule", pool.rule, "\(pool.rule)"),
         ]
-        if !arguments.isOfCeph { values.append(("application", pool.application, pool.application)) }
+        if !command.caller.isOfCeph { values.append(("application", pool.application, pool.application)) }
         if let profile = pool.erasure?.profile.text {
             values += [("allow_ec_overwrites", true, "true"), ("erasure_code_profile", profile, profile)]
         } else if ErasurePools.variables.contains(variable) {
@@ -155,12 +154,12 @@ enum PoolOptions {
         let text = values.map { "\($0.name): \($0.text)\n" }.joined()
         // In Ceph's format, programs get only the variables. In the native format, they get the whole pool.
         var fields: JSONFields =
-            arguments.isOfCeph ? ["pool": pool.name, "pool_id": pool.id.rawValue] : JSONFields(PoolReport(pool))
+            command.caller.isOfCeph ? ["pool": pool.name, "pool_id": pool.id.rawValue] : JSONFields(PoolReport(pool))
         for value in values
-        where arguments.isOfCeph || kind(value.name) != nil || ErasurePools.variables.contains(value.name) {
+        where command.caller.isOfCeph || kind(value.name) != nil || ErasurePools.variables.contains(value.name) {
             fields[value.name] = value.json
         }
-        return CommandResult(CephReport(fields, text: text))
+        return CephReport(fields, text: text)
     }
 }
 

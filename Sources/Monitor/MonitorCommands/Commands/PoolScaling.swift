@@ -10,15 +10,13 @@ enum PoolScaling {
 
     /// Chooses the mode of a new pool. A `pg_num` that the user has given stays.
     static func setInitialMode(
-        _ pool: Pool, _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    )
-        throws(CommandFailure)
-        -> String
-    {
-        let given = arguments.optional("autoscale_mode")
-        let hints = ["bulk", "pg_num_min", "pg_num_max", "target_size_bytes", "target_size_ratio"].compactMap { name in
-            arguments.optional(name).map { (name: name, value: $0) }
-        }
+        _ pool: Pool, as command: PoolCommands.Create, _ draft: inout MapDraft, _ view: ClusterView
+    ) throws(CommandFailure) -> String {
+        let given = command.autoscaleMode
+        let hints = [
+            ("bulk", command.bulk ? "true" : nil), ("pg_num_min", command.pgNumMin), ("pg_num_max", command.pgNumMax),
+            ("target_size_bytes", command.targetSizeBytes), ("target_size_ratio", command.targetSizeRatio),
+        ].compactMap { name, value in value.map { (name: name, value: $0) } }
         guard draft.map.supports(.rebalancing) else {
             return (given ?? "off") == "off" && hints.isEmpty
                 ? "" : ", but automatic pg_num needs level \(ClusterFeature.rebalancing.level)"
@@ -27,8 +25,7 @@ enum PoolScaling {
             draft.records.value(.autoscaleMode).flatMap(Autoscaler.Mode.init)?.rawValue
             ?? (draft.records.value(.poolGroups) == nil
                 ? DaemonOption.autoscaleMode.standard(with: draft.map.flags) : "off")
-        let mode = try normalizedValue(
-            given ?? (arguments.optional("pg_num") == nil ? usual : "off"), of: Autoscaler.modeOption)
+        let mode = try normalizedValue(given ?? (command.pgNum == nil ? usual : "off"), of: Autoscaler.modeOption)
         try draft.setOption(Autoscaler.modeOption, of: pool.id, to: mode)
         for (name, value) in hints { try draft.setOption(name, of: pool.id, to: try normalizedValue(value, of: name)) }
         try checkLimits(of: pool, draft)
@@ -92,52 +89,52 @@ enum PoolScaling {
         return value
     }
 
-    struct Status: ClusterCommand {
-        typealias Reply = CephReport
+    struct Status: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "osd pool autoscale-status", "Show the shares of pools, and the pg_num that suits each.", .read(status))
-    }
+            "osd pool autoscale-status", "Show the shares of pools, and the pg_num that suits each.")
 
-    static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let autoscaler = Autoscaler(view), estimates = view.map.poolsInOrder.map(autoscaler.estimate)
-        let found = estimates.map { estimate -> JSONFields in
-            let pool = estimate.pool, raw = Double(estimate.stored) * pool.rawRate
-            func option(_ name: String) -> Double? { autoscaler.number(name, of: pool) }
-            return [
-                "actual_capacity_ratio": estimate.capacity == 0 ? 0 : raw / Double(estimate.capacity),
-                "actual_raw_used": raw, "bias": option("pg_autoscale_bias") ?? 1.0,
-                "bulk": view.records.option("bulk", of: pool.id) == "true", "capacity_ratio": estimate.share,
-                "crush_root_id": -1,
-                "effective_target_ratio": option("target_size_ratio") == nil ? 0.0 : estimate.share,
-                "logical_used": estimate.stored, "pg_autoscale_mode": estimate.mode.rawValue,
-                "pg_num_final": estimate.target ?? pool.groupCount, "pg_num_ideal": estimate.ideal,
-                "pg_num_target": pool.groupCount, "pool_id": pool.id.rawValue, "pool_name": pool.name, "raw_used": raw,
-                "raw_used_rate": pool.rawRate, "subtree_capacity": estimate.capacity,
-                "target_bytes": UInt64(option("target_size_bytes") ?? 0),
-                "target_ratio": option("target_size_ratio") ?? 0.0, "would_adjust": estimate.target != nil,
-            ]
-        }
-        let titles: [(String, Alignment)] = [
-            ("POOL", .left), ("SIZE", .right), ("RATE", .right), ("RAW CAPACITY", .right), ("RATIO", .right),
-            ("PG_NUM", .right), ("NEW PG_NUM", .right), ("AUTOSCALE", .left),
-        ]
-        let rows = estimates.map { estimate -> [String] in
-            [
-                estimate.pool.name.text, TextFormat.bytes(estimate.stored),
-                "\((estimate.pool.rawRate * 100).rounded() / 100)",
-                TextFormat.bytes(estimate.capacity), TextFormat.decimal(estimate.share, 4),
-                "\(estimate.pool.groupCount)",
-                estimate.target.map { "\($0)" } ?? "", estimate.mode.rawValue,
-            ]
-        }
-        let automatic = estimates.filter { $0.mode == .on }
-        let obstacles = automatic.lazy.compactMap { estimate -> String? in
-            let reason = estimate.target.flatMap {
-                autoscaler.blockingReason(for: estimate.pool, reaching: $0) ?? view.rebalancingObstacle
+        func reply(_ view: ClusterView) -> CephReport {
+            let autoscaler = Autoscaler(view), estimates = view.map.poolsInOrder.map(autoscaler.estimate)
+            let found = estimates.map { estimate -> JSONFields in
+                let pool = estimate.pool, raw = Double(estimate.stored) * pool.rawRate
+                func option(_ name: String) -> Double? { autoscaler.number(name, of: pool) }
+                return [
+                    "actual_capacity_ratio": estimate.capacity == 0 ? 0 : raw / Double(estimate.capacity),
+                    "actual_raw_used": raw, "bias": option("pg_autoscale_bias") ?? 1.0,
+                    "bulk": view.records.option("bulk", of: pool.id) == "true", "capacity_ratio": estimate.share,
+                    "crush_root_id": -1,
+                    "effective_target_ratio": option("target_size_ratio") == nil ? 0.0 : estimate.share,
+                    "logical_used": estimate.stored, "pg_autoscale_mode": estimate.mode.rawValue,
+                    "pg_num_final": estimate.target ?? pool.groupCount, "pg_num_ideal": estimate.ideal,
+                    "pg_num_target": pool.groupCount, "pool_id": pool.id.rawValue, "pool_name": pool.name,
+                    "raw_used": raw,
+                    "raw_used_rate": pool.rawRate, "subtree_capacity": estimate.capacity,
+                    "target_bytes": UInt64(option("target_size_bytes") ?? 0),
+                    "target_ratio": option("target_size_ratio") ?? 0.0, "would_adjust": estimate.target != nil,
+                ]
             }
-            return reason.map { "pool '\(estimate.pool.name)' waits, because \($0)" }
+            let titles: [(String, Alignment)] = [
+                ("POOL", .left), ("SIZE", .right), ("RATE", .right), ("RAW CAPACITY", .right), ("RATIO", .right),
+                ("PG_NUM", .right), ("NEW PG_NUM", .right), ("AUTOSCALE", .left),
+            ]
+            let rows = estimates.map { estimate -> [String] in
+                [
+                    estimate.pool.name.text, TextFormat.bytes(estimate.stored),
+                    "\((estimate.pool.rawRate * 100).rounded() / 100)",
+                    TextFormat.bytes(estimate.capacity), TextFormat.decimal(estimate.share, 4),
+                    "\(estimate.pool.groupCount)",
+                    estimate.target.map { "\($0)" } ?? "", estimate.mode.rawValue,
+                ]
+            }
+            let automatic = estimates.filter { $0.mode == .on }
+            let obstacles = automatic.lazy.compactMap { estimate -> String? in
+                let reason = estimate.target.flatMap {
+                    autoscaler.blockingReason(for: estimate.pool, reaching: $0) ?? view.rebalancingObstacle
+                }
+                return reason.map { "pool '\(estimate.pool.name)' waits, because \($0)" }
+            }
+            let note = autoscaler.isPaused && !automatic.isEmpty ? pausedText : obstacles.first
+            return CephReport(found, text: TextFormat.table(titles, rows), note: note)
         }
-        let note = autoscaler.isPaused && !automatic.isEmpty ? pausedText : obstacles.first
-        return CommandResult(CephReport(found, text: TextFormat.table(titles, rows), note: note))
     }
 }

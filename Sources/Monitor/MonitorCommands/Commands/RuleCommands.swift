@@ -6,105 +6,83 @@ import Wire
 
 /// `osd crush rule …`, and commands that read or write the CRUSH map as a file.
 enum RuleCommands {
-    struct CreateReplicated: ClusterCommand {
+    struct CreateReplicated: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
             "osd crush rule create-replicated",
-            "Create a rule that puts copies on different buckets of a type, or on different OSDs.",
-            .change(createReplicated))
+            "Create a rule that puts copies on different buckets of a type, or on different OSDs.")
         @Argument(help: "Its name.") var name: String
         @Argument(help: "The bucket below which copies are placed, such as default.") var root: String
         @Argument(help: "The type of buckets that must be different for each copy, such as host.") var type: String
         @Argument(help: ArgumentHelp("Only OSDs of this class.", valueName: "class")) var deviceClass: String?
-        var arguments: [String: String] {
-            var arguments = ["name": name, "root": root, "type": type]
-            arguments["class"] = deviceClass
-            return arguments
+
+        /// Makes a rule for replicated pools. Repeating the command is not an error, because the sender may have missed the
+        /// first reply.
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let crush = draft.map.crush
+            let type = try crush.existingType(type)
+            guard try crush.existingItem(root).isBucket else {
+                throw CommandFailure(EINVAL, "'\(root)' is an OSD, and a rule begins at a bucket")
+            }
+            guard crush.rule(named: name) == nil else { return "rule '\(name)' already exists" }
+            try draft.editCRUSH { crush throws(CRUSHError) in
+                _ = try crush.addReplicatedRule(named: name, root: root, failureDomain: type, deviceClass: deviceClass)
+            }
+            return "rule '\(name)' created"
         }
     }
 
-    struct CreateSimple: ClusterCommand {
+    struct CreateSimple: ClusterCommand, CommandAlias {
+        typealias Handler = CreateReplicated
         static let entry = CommandEntry(
             "osd crush rule create-simple", "The same, in the syntax of older Ceph scripts.",
-            wireCommand: "osd crush rule create-replicated", isShown: false, .change(createReplicated))
-        enum Mode: String, ExpressibleByArgument, CaseIterable { case firstn }
+            wireCommand: "osd crush rule create-replicated", isShown: false)
+        enum Mode: String, ExpressibleByArgument, CaseIterable, WireValue { case firstn }
         @Argument(help: "Its name.") var name: String
         @Argument(help: "The bucket below which copies are placed, such as default.") var root: String
         @Argument(help: "The type of buckets that must be different for each copy, such as host.") var type: String
         @Argument(help: "How copies are chosen.") var mode: Mode?
-        var arguments: [String: String] { ["name": name, "root": root, "type": type] }
+        static let wire: WireFields = ["mode": .unsent]
     }
 
-    /// Makes a rule for replicated pools. Repeating the command is not an error, because the sender may have missed the
-    /// first reply.
-    static func createReplicated(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let name = try arguments.required("name")
-        let root = try arguments.required("root")
-        var crush = draft.map.crush
-        let type = try crush.existingType(arguments.required("type"))
-        guard try crush.existingItem(root).isBucket else {
-            throw CommandFailure(EINVAL, "'\(root)' is an OSD, and a rule begins at a bucket")
-        }
-        guard crush.rule(named: name) == nil else { return CommandResult("rule '\(name)' already exists") }
-        try CRUSHCommands.edit(&crush) { crush throws(CRUSHError) in
-            _ = try crush.addReplicatedRule(
-                named: name, root: root, failureDomain: type, deviceClass: arguments.optional("class"))
-        }
-        draft.setCRUSH(crush)
-        return CommandResult("rule '\(name)' created")
-    }
-
-    struct Remove: ClusterCommand {
-        static let entry = CommandEntry("osd crush rule rm", "Remove a rule that no pool uses.", .change(remove))
+    struct Remove: ClusterCommand, ChangeHandler {
+        static let entry = CommandEntry("osd crush rule rm", "Remove a rule that no pool uses.")
         @Argument(help: "Its name.") var name: String
-        var arguments: [String: String] { ["name": name] }
-    }
 
-    /// Removes a rule that no pool uses. A missing one is not an error, because the sender may have missed the first
-    /// reply.
-    static func remove(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let name = try arguments.required("name")
-        var crush = draft.map.crush
-        guard let rule = crush.rule(named: name) else {
-            return CommandResult("rule '\(Text.short(name))' does not exist")
+        /// Removes a rule that no pool uses. A missing one is not an error, because the sender may have missed the first
+        /// reply.
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let crush = draft.map.crush
+            guard let rule = crush.rule(named: name) else { return "rule '\(Text.short(name))' does not exist" }
+            if let pool = draft.map.poolsInOrder.first(where: { $0.rule == rule.id.rawValue }) {
+                throw CommandFailure(
+                    EBUSY,
+                    "pool '\(pool.name)' uses rule '\(name)': give it another with `pool set \(pool.name) crush_rule RULE`"
+                )
+            }
+            try draft.editCRUSH { crush throws(CRUSHError) in try crush.removeRule(rule.id) }
+            return "rule '\(name)' removed"
         }
-        if let pool = draft.map.poolsInOrder.first(where: { $0.rule == rule.id.rawValue }) {
-            throw CommandFailure(
-                EBUSY,
-                "pool '\(pool.name)' uses rule '\(name)': give it another with `pool set \(pool.name) crush_rule RULE`")
-        }
-        try CRUSHCommands.edit(&crush) { crush throws(CRUSHError) in try crush.removeRule(rule.id) }
-        draft.setCRUSH(crush)
-        return CommandResult("rule '\(name)' removed")
     }
 
-    struct List: ClusterCommand {
-        typealias Reply = [String]
-        static let entry = CommandEntry(
-            "osd crush rule ls", "Show the names of the rules.", aliases: ["list"], .read(list))
+    struct List: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("osd crush rule ls", "Show the names of the rules.", aliases: ["list"])
+
+        func reply(_ view: ClusterView) -> [String] { view.map.crush.rules.map(\.name) }
     }
 
-    static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(view.map.crush.rules.map(\.name))
-    }
-
-    struct Dump: ClusterCommand {
+    struct Dump: ClusterCommand, QueryHandler {
         typealias Reply = RuleReports
-        static let entry = CommandEntry("osd crush rule dump", "Show the steps of rules.", .read(dump))
+        static let entry = CommandEntry("osd crush rule dump", "Show the steps of rules.")
         @Argument(help: "The rule. Default: all.") var name: String?
-        var arguments: [String: String] { name.map { ["name": $0] } ?? [:] }
-    }
 
-    /// All rules, or the named one, with their steps.
-    static func dump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let crush = view.map.crush
-        if let name = arguments.optional("name"), !name.isEmpty {
-            return CommandResult(report(try crush.existingRule(name), crush))
+        /// All rules, or the named one, with their steps.
+        func answer(_ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let crush = view.map.crush
+            if let name, !name.isEmpty {
+                return CommandResult(report(try crush.existingRule(name), crush))
+            }
+            return CommandResult(crush.rules.map { report($0, crush) })
         }
-        return CommandResult(crush.rules.map { report($0, crush) })
     }
 
     static func report(_ rule: Rule, _ crush: CRUSHMap) -> RuleReport {
@@ -137,55 +115,48 @@ enum RuleCommands {
 
     // MARK: The map as a file
 
-    struct GetMap: ClusterCommand {
+    struct GetMap: ClusterCommand, QueryHandler {
         static let entry = CommandEntry(
-            "osd getcrushmap", "Write the compiled CRUSH map to a file, as crushtool reads it.", .read(getMap))
+            "osd getcrushmap", "Write the compiled CRUSH map to a file, as crushtool reads it.")
+
+        /// The compiled CRUSH map, as `crushtool` reads it.
+        func answer(_ view: ClusterView) -> CommandResult {
+            CommandResult("\(view.map.epoch)", output: view.map.crush.compiled)
+        }
     }
 
-    /// The compiled CRUSH map, as `crushtool` reads it.
-    static func getMap(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        var result = CommandResult("\(view.map.epoch)")
-        result.output = view.map.crush.compiled
-        return result
+    struct GetOSDMap: ClusterCommand, QueryHandler {
+        static let entry = CommandEntry("osd getmap", "Write the OSD map to a file, for `balance --map`.")
+
+        /// The OSD map in this project's own format, for `osd balance --map`.
+        func answer(_ view: ClusterView) -> CommandResult {
+            CommandResult("got osdmap epoch \(view.map.epoch)", output: view.map.encoded)
+        }
     }
 
-    struct GetOSDMap: ClusterCommand {
-        static let entry = CommandEntry(
-            "osd getmap", "Write the OSD map to a file, for `balance --map`.", .read(getOSDMap))
-    }
-
-    /// The OSD map in this project's own format, for `osd balance --map`.
-    static func getOSDMap(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        var result = CommandResult("got osdmap epoch \(view.map.epoch)")
-        result.output = view.map.encoded
-        return result
-    }
-
-    struct SetMap: ClusterCommand {
+    struct SetMap: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
             "osd setcrushmap",
-            "Replace the CRUSH map by that in a file, compiled or in text; refused when a pool could not use it.",
-            .change(setMap))
+            "Replace the CRUSH map by that in a file, compiled or in text; refused when a pool could not use it.")
+        var input = CommandInput()
         static var inputKind: String? { "a CRUSH map" }
-    }
 
-    /// Replaces the CRUSH map, compiled or in text. Refused when a pool could not use it.
-    static func setMap(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        guard !arguments.input.isEmpty else {
-            throw CommandFailure(EINVAL, "'osd setcrushmap' needs a map: name its file with -i")
+        /// Replaces the CRUSH map, compiled or in text. Refused when a pool could not use it.
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            guard !input.bytes.isEmpty else {
+                throw CommandFailure(EINVAL, "'osd setcrushmap' needs a map: name its file with -i")
+            }
+            let crush: CRUSHMap
+            do throws(CRUSHError) { crush = try CRUSHMap(file: input.bytes) } catch {
+                throw CommandFailure(EINVAL, "the CRUSH map is not valid: \(error)")
+            }
+            if let denial = draft.map.denial(to: crush) {
+                throw CommandFailure(EINVAL, "the CRUSH map is refused: \(denial)")
+            }
+            if crush == draft.map.crush { return "the CRUSH map is this one already" }
+            draft.setCRUSH(crush)
+            return "set the CRUSH map of epoch \(draft.epoch)"
         }
-        let crush: CRUSHMap
-        do throws(CRUSHError) { crush = try CRUSHMap(file: arguments.input) } catch {
-            throw CommandFailure(EINVAL, "the CRUSH map is not valid: \(error)")
-        }
-        if let denial = draft.map.denial(to: crush) {
-            throw CommandFailure(EINVAL, "the CRUSH map is refused: \(denial)")
-        }
-        if crush == draft.map.crush { return CommandResult("the CRUSH map is this one already") }
-        draft.setCRUSH(crush)
-        return CommandResult("set the CRUSH map of epoch \(draft.epoch)")
     }
 }
 

@@ -8,30 +8,37 @@ enum ScheduleCommands {
     private static let clockToleranceSeconds: UInt64 = 30
 
     /// The monitor keeps the report in memory. Only the fact that the pool has schedules is stored.
-    static func handleReport(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let pool = try arguments.pool(in: draft.map)
-        guard let report = try? ScheduleReport(decoding: arguments.input) else {
-            throw CommandFailure(EINVAL, "the report of schedules cannot be read")
+    struct ReceiveReport: ChangeHandler {
+        var target = PoolReference()
+        var input = CommandInput()
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let pool = try target.existing(in: draft.map)
+            guard let report = try? ScheduleReport(decoding: input.bytes) else {
+                throw CommandFailure(EINVAL, "the report of schedules cannot be read")
+            }
+            if draft.map.supports(.poolDeletionChecks) { draft.setHasSchedules(!report.states.isEmpty, pool.id) }
+            return ""
         }
-        if draft.map.supports(.poolDeletionChecks) { draft.setHasSchedules(!report.states.isEmpty, pool.id) }
-        return CommandResult("")
     }
 
     /// Refuses a time of day unless a majority of the hosts agree with it, because the leader's own clock may be wrong.
-    static func confirmTime(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
-    {
-        guard let seconds = UInt64(try arguments.required("seconds")) else {
-            throw CommandFailure(EINVAL, "the time is not a number of seconds")
+    struct ConfirmTime: QueryHandler {
+        var seconds: String
+
+        func answer(_ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            guard let seconds = UInt64(seconds) else {
+                throw CommandFailure(EINVAL, "the time is not a number of seconds")
+            }
+            let clocks = view.clocksOfHosts
+            let others = clocks.filter { max($0, seconds) - min($0, seconds) > clockToleranceSeconds }.sorted()
+            guard 2 * others.count >= clocks.count else { return "" }
+            throw CommandFailure(
+                ETIME,
+                "this clock shows \(Text.time(seconds)), but \(others.count) of \(clocks.count) hosts have another "
+                    + "time, such as \(Text.time(others[others.count / 2])): synchronize the clocks, preferably with NTP"
+            )
         }
-        let clocks = view.clocksOfHosts
-        let others = clocks.filter { max($0, seconds) - min($0, seconds) > clockToleranceSeconds }.sorted()
-        guard 2 * others.count >= clocks.count else { return CommandResult("") }
-        throw CommandFailure(
-            ETIME,
-            "this clock shows \(Text.time(seconds)), but \(others.count) of \(clocks.count) hosts have another "
-                + "time, such as \(Text.time(others[others.count / 2])): synchronize the clocks, preferably with NTP")
     }
 }
 

@@ -6,10 +6,8 @@ import Wire
 /// The output of `osd ok-to-stop` and `osd safe-to-destroy` for scripts: the affected PGs and OSDs, with Ceph's field
 /// names.
 extension OSDSafety {
-    static func okToStopForScripts(
-        _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let osds = Set(try arguments.osds())
+    static func okToStopForScripts(_ view: ClusterView, _ command: OkToStop) throws(CommandFailure) -> CephReport {
+        let osds = Set(try command.osds.ids())
         var (good, bad, silent) = ([String](), [String](), [String]())
         for pool in view.map.poolsInOrder {
             for state in affectedPGs(by: osds, in: pool, view) {
@@ -30,18 +28,18 @@ extension OSDSafety {
             "num_not_ok_pgs": bad.count + silent.count, "ok_become_degraded": nonEmpty(good),
             "bad_become_inactive": nonEmpty(bad), "bad_no_pg_stats": nonEmpty(silent),
         ]
-        do throws(CommandFailure) { _ = try okToStop(view, arguments) } catch {
+        do throws(CommandFailure) { _ = try command.answer(view) } catch {
             throw CommandFailure(
                 error.errno == EAGAIN ? EBUSY : error.errno, error.message, reply: CephReport(fields))
         }
-        return CommandResult(CephReport(fields))
+        return CephReport(fields)
     }
 
     /// In JSON, the result is in the lists, and an unsafe OSD is not an error.
-    static func safeToDestroyForScripts(
-        _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let osds = try arguments.osds()
+    static func safeToDestroyForScripts(_ view: ClusterView, _ command: SafeToDestroy) throws(CommandFailure)
+        -> CephReport
+    {
+        let osds = try command.osds.ids()
         let there = osds.filter { view.map.osds[$0] != nil }
         let held = view.heldPGs
         let active = there.filter { held[$0, default: 0] > 0 }
@@ -53,14 +51,13 @@ extension OSDSafety {
             "safe_to_destroy": safe.map(\.rawValue), "active": active.map(\.rawValue), "missing_stats": [Int](),
             "stored_pgs": stored.map(\.rawValue),
         ]
-        if arguments.isForProgram { return CommandResult(CephReport(fields)) }
+        if command.caller.isForProgram { return CephReport(fields) }
         let names = osds.map { "\($0.rawValue)" }.joined(separator: ",")
         if there.isEmpty {
-            return CommandResult(
-                CephReport(
-                    fields, text: "", note: "OSD(s) \(names) are safe to destroy without reducing data durability."))
+            return CephReport(
+                fields, text: "", note: "OSD(s) \(names) are safe to destroy without reducing data durability.")
         }
-        let message = try safeToDestroy(view, arguments).message
-        return CommandResult(CephReport(fields, text: "", note: message))
+        let message = try command.answer(view).message
+        return CephReport(fields, text: "", note: message)
     }
 }

@@ -10,68 +10,66 @@ enum SettingCommands {
     /// The help for the target of a setting.
     private static let targetHelp: ArgumentHelp = "global, mon, osd, client, or one of them such as osd.3."
 
-    struct Change: ClusterCommand {
+    struct Change: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
             "config set", "Set an option of daemons or clients, also for later starts.",
             discussion: "`nacre config ls` lists the options, `nacre config help OPTION` says what they do.",
-            script: CephFormat(.allOfCeph), .change(set))
+            script: CephFormat(.allOfCeph))
         @Argument(help: targetHelp) var who: String
         @Argument(help: "The option.") var name: String
         @Argument(help: "Its value.") var value: String
-        var arguments: [String: String] { ["who": who, "name": name, "value": value] }
-    }
+        var caller = Caller()
 
-    static func set(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let target = try arguments.settingTarget(), option = try arguments.option("name")
-        let given = try arguments.required("value"), value = option.normal(given)
-        guard option.takes(value) else {
-            throw CommandFailure(EINVAL, "\(option.name) is '\(Text.short(value))': give \(option.range)")
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let target = try SettingTarget(typed: who), option = try option(named: name, for: caller)
+            let value = option.normal(value)
+            guard option.takes(value) else {
+                throw CommandFailure(EINVAL, "\(option.name) is '\(Text.short(value))': give \(option.range)")
+            }
+            guard !option.isGlobal || target.owner == nil else {
+                throw CommandFailure(EINVAL, "all daemons must use the same value: set \(option.name) for global")
+            }
+            // Options that earlier releases accepted for any target are still accepted for any target.
+            let isForOthers = target.owner.map { $0 != option.owner } ?? false
+            if isForOthers, option.isUsed && !option.wasUnused || option.feature != nil {
+                throw CommandFailure(
+                    EINVAL,
+                    """
+                    \(option.name) has no effect for \(Text.short(target.text)): set it for \(option.owner.rawValue) or \
+                    global
+                    """
+                )
+            }
+            let isForOneMonitor = target.owner == .monitors && target.isOne
+            guard !isForOneMonitor || !option.isUsed || option.wasUnused else {
+                throw CommandFailure(EINVAL, "all monitors must use the same value: set \(option.name) for mon")
+            }
+            let isKnown =
+                draft.records.requiresAuth || EntityName(target.text).map { draft.records.entity($0) != nil } ?? false
+            // Ceph's clients send their entity name even without a key.
+            guard target.owner != .clients || !target.isOne || isKnown || (option.isForCeph && !option.isUsed) else {
+                throw CommandFailure(
+                    EINVAL,
+                    """
+                    \(Text.short(target.text)) has no key, and clients are identified only by their keys: set \
+                    \(option.name) for client
+                    """
+                )
+            }
+            if let feature = option.feature { try draft.require(feature, for: option.name) }
+            let key = MonitorRecords.key(of: option.name, for: target.text)
+            let message =
+                option.wasUnused && (isForOthers || isForOneMonitor)
+                ? "\(option.name) is stored but has no effect there: set it for \(option.owner.rawValue) or global"
+                : caveat(on: option, setTo: value, for: self.value)
+            guard draft.records[key] != Bytes(value) else { return CommandResult(message) }
+            if draft.records[key] == nil, draft.records.settings.count >= MonitorBounds.settings {
+                throw CommandFailure(
+                    ENOSPC, "\(MonitorBounds.settings) values are set already: remove some with `config rm`")
+            }
+            draft.setRecord(key, to: Bytes(value))
+            return CommandResult(message)
         }
-        guard !option.isGlobal || target.owner == nil else {
-            throw CommandFailure(EINVAL, "all daemons must use the same value: set \(option.name) for global")
-        }
-        // Options that earlier releases accepted for any target are still accepted for any target.
-        let isForOthers = target.owner.map { $0 != option.owner } ?? false
-        if isForOthers, option.isUsed && !option.wasUnused || option.feature != nil {
-            throw CommandFailure(
-                EINVAL,
-                """
-                \(option.name) has no effect for \(Text.short(target.text)): set it for \(option.owner.rawValue) or \
-                global
-                """
-            )
-        }
-        let isForOneMonitor = target.owner == .monitors && target.isOne
-        guard !isForOneMonitor || !option.isUsed || option.wasUnused else {
-            throw CommandFailure(EINVAL, "all monitors must use the same value: set \(option.name) for mon")
-        }
-        let isKnown =
-            draft.records.requiresAuth || EntityName(target.text).map { draft.records.entity($0) != nil } ?? false
-        // Ceph's clients send their entity name even without a key.
-        guard target.owner != .clients || !target.isOne || isKnown || (option.isForCeph && !option.isUsed) else {
-            throw CommandFailure(
-                EINVAL,
-                """
-                \(Text.short(target.text)) has no key, and clients are identified only by their keys: set \
-                \(option.name) for client
-                """
-            )
-        }
-        if let feature = option.feature { try draft.require(feature, for: option.name) }
-        let key = MonitorRecords.key(of: option.name, for: target.text)
-        let message =
-            option.wasUnused && (isForOthers || isForOneMonitor)
-            ? "\(option.name) is stored but has no effect there: set it for \(option.owner.rawValue) or global"
-            : caveat(on: option, setTo: value, for: given)
-        guard draft.records[key] != Bytes(value) else { return CommandResult(message) }
-        if draft.records[key] == nil, draft.records.settings.count >= MonitorBounds.settings {
-            throw CommandFailure(
-                ENOSPC, "\(MonitorBounds.settings) values are set already: remove some with `config rm`")
-        }
-        draft.setRecord(key, to: Bytes(value))
-        return CommandResult(message)
     }
 
     /// A warning for a setting that does less than it seems to.
@@ -83,170 +81,148 @@ enum SettingCommands {
         return value == given || option.kind == .flag ? "" : "\(option.name) is set to \(value): it is in whole seconds"
     }
 
-    struct Remove: ClusterCommand {
+    struct Remove: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
-            "config rm", "Remove a setting.", aliases: ["remove"], script: CephFormat(.allOfCeph), .change(remove)
-        )
+            "config rm", "Remove a setting.", aliases: ["remove"], script: CephFormat(.allOfCeph))
         @Argument(help: targetHelp) var who: String
         @Argument(help: "The option.") var name: String
-        var arguments: [String: String] { ["who": who, "name": name] }
-    }
+        var caller = Caller()
 
-    static func remove(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let target = try arguments.settingTarget()
-        let typed = try arguments.required("name"), name = DaemonOption.named(typed)?.name ?? typed
-        let key = MonitorRecords.key(of: name, for: target.text)
-        // An option that only another release knows can be removed, too.
-        if draft.records[key] == nil {
-            if arguments.isOfCeph, DaemonOption.named(name) == nil {
-                return CommandResult("\(Text.short(name)) is not set")
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let target = try SettingTarget(typed: who)
+            let name = DaemonOption.named(name)?.name ?? name
+            let key = MonitorRecords.key(of: name, for: target.text)
+            // An option that only another release knows can be removed, too.
+            if draft.records[key] == nil {
+                if caller.isOfCeph, DaemonOption.named(name) == nil {
+                    return "\(Text.short(name)) is not set"
+                }
+                let option = try option(named: name, for: caller)
+                return "\(option.name) is not set for \(Text.short(target.text))"
             }
-            let option = try arguments.option("name")
-            return CommandResult("\(option.name) is not set for \(Text.short(target.text))")
+            draft.setRecord(key, to: nil)
+            return ""
         }
-        draft.setRecord(key, to: nil)
-        return CommandResult("")
     }
 
-    struct Get: ClusterCommand {
-        typealias Reply = SettingReply
+    struct Get: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "config get", "Show the settings of a daemon or client, or the value of one option.", .read(get))
+            "config get", "Show the settings of a daemon or client, or the value of one option.")
         @Argument(help: targetHelp) var who: String
         @Argument(help: "The option. Default: all that are set.") var key: String?
-        var arguments: [String: String] { ["who": who].merging(key.map { ["key": $0] } ?? [:]) { $1 } }
-    }
+        var caller = Caller()
+        static let wire: WireFields = ["key": .nonEmpty]
 
-    static func get(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let target = try arguments.settingTarget()
-        if arguments.optional("key") != nil {
-            return CommandResult(SettingReply.value(view.value(try arguments.option("key"), for: target).value))
-        }
-        let known = DaemonOption.used(by: target.owner)
-        let unused = Set(view.records.settings.map(\.name)).sorted().compactMap(DaemonOption.named).filter {
-            !$0.isUsed
-        }
-        return CommandResult(
-            SettingReply.all(
+        func reply(_ view: ClusterView) throws(CommandFailure) -> SettingReply {
+            let target = try SettingTarget(typed: who)
+            if let key {
+                return SettingReply.value(view.value(try option(named: key, for: caller), for: target).value)
+            }
+            let known = DaemonOption.used(by: target.owner)
+            let unused = Set(view.records.settings.map(\.name)).sorted().compactMap(DaemonOption.named).filter {
+                !$0.isUsed
+            }
+            return SettingReply.all(
                 (known + unused).compactMap { view.records.setting($0, for: target) }.map {
                     SettingReport(section: $0.target, name: $0.name, value: $0.value)
-                }))
-    }
-
-    struct Dump: ClusterCommand {
-        typealias Reply = [SettingReport]
-        static let entry = CommandEntry("config dump", "Show all settings.", .read(dump))
-        func text(_ settings: [SettingReport]) -> String { settings.table }
-    }
-
-    static func dump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let sections = ["global", "mon", "mgr", "osd", "client"]
-        func rank(_ target: String) -> Int { sections.firstIndex { target.hasPrefix($0) } ?? sections.count }
-        let sorted = view.records.settings.sorted {
-            (rank($0.target), $0.target, $0.name) < (rank($1.target), $1.target, $1.name)
+                })
         }
-        return CommandResult(sorted.map { SettingReport(section: $0.target, name: $0.name, value: $0.value) })
     }
 
-    struct Show: ClusterCommand {
-        typealias Reply = [EffectiveSetting]
+    struct Dump: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("config dump", "Show all settings.")
+        func text(_ settings: [SettingReport]) -> String { settings.table }
+
+        func reply(_ view: ClusterView) -> [SettingReport] {
+            let sections = ["global", "mon", "mgr", "osd", "client"]
+            func rank(_ target: String) -> Int { sections.firstIndex { target.hasPrefix($0) } ?? sections.count }
+            let sorted = view.records.settings.sorted {
+                (rank($0.target), $0.target, $0.name) < (rank($1.target), $1.target, $1.name)
+            }
+            return sorted.map { SettingReport(section: $0.target, name: $0.name, value: $0.value) }
+        }
+    }
+
+    struct Show: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "config show", "Show the values that apply to a daemon or client.", aliases: ["show-with-defaults"],
-            .read(show))
+            "config show", "Show the values that apply to a daemon or client.", aliases: ["show-with-defaults"])
         @Argument(help: "Such as osd.3.") var who: String
         @Argument(help: "The option. Default: all.") var key: String?
-        var arguments: [String: String] { ["who": who].merging(key.map { ["key": $0] } ?? [:]) { $1 } }
+        var caller = Caller()
+        static let wire: WireFields = ["key": .nonEmpty]
         func text(_ settings: [EffectiveSetting]) -> String {
             if key != nil, let only = settings.first { return only.value }
             let titles: [(String, Alignment)] = [("NAME", .left), ("VALUE", .left), ("SOURCE", .left)]
             return TextFormat.table(titles, settings.map { [$0.name, $0.value, $0.source] })
         }
-    }
 
-    static func show(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let target = try arguments.settingTarget()
-        if let osd = target.osd { _ = try view.map.existing(osd) }
-        let selected =
-            arguments.optional("key") == nil
-            ? DaemonOption.used(by: target.owner)
-            : [try arguments.option("key")]
-        return CommandResult(
-            selected.map { option in
+        func reply(_ view: ClusterView) throws(CommandFailure) -> [EffectiveSetting] {
+            let target = try SettingTarget(typed: who)
+            if let osd = target.osd { _ = try view.map.existing(osd) }
+            let selected =
+                if let key { [try option(named: key, for: caller)] } else { DaemonOption.used(by: target.owner) }
+            return selected.map { option in
                 let (value, isSet) = view.value(option, for: target)
                 return EffectiveSetting(name: option.name, value: value, source: isSet ? "mon" : "default")
-            })
-    }
-
-    struct History: ClusterCommand {
-        typealias Reply = [LogReport]
-        static let entry = CommandEntry(
-            "config log", "Show who has changed which setting, newest first.", .read(history))
-        @Argument(help: "How many changes. Default: 10.") var number: Int?
-        var arguments: [String: String] { number.map { ["num": "\($0)"] } ?? [:] }
-        func text(_ lines: [LogReport]) -> String { lines.map { $0.text + "\n" }.joined() }
-    }
-
-    static func history(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let count = try arguments.number("num", in: 1...Int(MonitorBounds.logLines)) ?? 10
-        let lines = view.records.log(.audit).filter {
-            $0.user == nil && ($0.text.contains(" cmd='config set ") || $0.text.contains(" cmd='config rm "))
+            }
         }
-        return CommandResult(lines.reversed().prefix(count).map { LogReport($0, in: .audit, map: view.map) })
     }
 
-    struct List: ClusterCommand {
-        typealias Reply = [String]
-        static let entry = CommandEntry("config ls", "List all options.", .read(list))
+    struct History: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("config log", "Show who has changed which setting, newest first.")
+        @Argument(help: "How many changes. Default: 10.") var number: NumberArgument<Int>?
+        func text(_ lines: [LogReport]) -> String { lines.map { $0.text + "\n" }.joined() }
+
+        func reply(_ view: ClusterView) throws(CommandFailure) -> [LogReport] {
+            let count = try number?.value(in: 1...Int(MonitorBounds.logLines)) ?? 10
+            let lines = view.records.log(.audit).filter {
+                $0.user == nil && ($0.text.contains(" cmd='config set ") || $0.text.contains(" cmd='config rm "))
+            }
+            return lines.reversed().prefix(count).map { LogReport($0, in: .audit, map: view.map) }
+        }
     }
 
-    static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(names)
+    struct List: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("config ls", "List all options.")
+
+        func reply(_ view: ClusterView) -> [String] { names }
     }
 
     /// Nacre's options, and then those of Ceph's clients.
     private static var names: [String] { DaemonOption.all.map(\.name) + DaemonOption.ofCeph.keys.sorted() }
 
-    struct Help: ClusterCommand {
-        typealias Reply = OptionReport
-        static let entry = CommandEntry(
-            "config help", "Show what an option does, and what values it takes.", .read(help))
+    struct Help: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("config help", "Show what an option does, and what values it takes.")
         @Argument(help: "The option.") var key: String
-        var arguments: [String: String] { ["key": key] }
-    }
+        var caller = Caller()
 
-    static func help(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let option = try arguments.option("key")
-        return CommandResult(
-            OptionReport(
+        func reply(_ view: ClusterView) throws(CommandFailure) -> OptionReport {
+            let option = try option(named: key, for: caller)
+            return OptionReport(
                 name: option.name, desc: option.help, type: option.range, default: option.standard,
-                services: [option.owner.rawValue]))
+                services: [option.owner.rawValue])
+        }
     }
 }
 
-extension CommandArguments {
-    /// The target of a setting.
-    fileprivate func settingTarget() throws(CommandFailure) -> SettingTarget {
-        let text = try required("who")
+extension SettingTarget {
+    fileprivate init(typed text: String) throws(CommandFailure) {
         guard let target = SettingTarget(text) else {
             throw CommandFailure(
                 EINVAL, "'\(Text.short(text))' has no options: give global, mon, osd, client, osd.N or client.NAME")
         }
-        return target
-    }
-
-    /// An option by its name.
-    fileprivate func option(_ argument: String) throws(CommandFailure) -> DaemonOption {
-        let name = try required(argument)
-        // `ceph` reports an unknown option as an invalid argument only when it is being set.
-        do throws(CommandFailure) { return try SettingCommands.option(named: name) } catch {
-            throw isOfCeph ? CommandFailure(EINVAL, error.message) : error
-        }
+        self = target
     }
 }
 
 extension SettingCommands {
+    private static func option(named name: String, for caller: Caller) throws(CommandFailure) -> DaemonOption {
+        // `ceph` reports an unknown option as an invalid argument only when it is being set.
+        do throws(CommandFailure) { return try option(named: name) } catch {
+            throw caller.isOfCeph ? CommandFailure(EINVAL, error.message) : error
+        }
+    }
+
     /// The value that an option has for a daemon of this name.
     static func value(_ option: DaemonOption, for name: String, _ view: ClusterView) -> String {
         SettingTarget(name).map { view.value(option, for: $0).value } ?? option.standard

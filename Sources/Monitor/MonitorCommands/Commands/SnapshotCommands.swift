@@ -7,44 +7,55 @@ import Wire
 package enum SnapshotCommands {
     /// Allocates a snapshot ID. A resent command gets the same ID while its reply is cached. An ID that no client has
     /// received costs nothing.
-    static func create(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        var pool = try arguments.pool(in: draft.map)
-        var snapshots = pool.snapshots ?? PoolSnapshots()
-        guard let snap = snapshots.create() else {
-            throw CommandFailure(
-                ENOSPC,
-                "pool '\(pool.name)' has \(snapshots.living) snapshots, and the limit, with those that are being "
-                    + "trimmed, is \(MapLimits.snapshots): remove some")
+    struct Create: ChangeHandler {
+        var namespace: Name?
+        var target = PoolReference()
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            var pool = try target.existing(in: draft.map)
+            var snapshots = pool.snapshots ?? PoolSnapshots()
+            guard let snap = snapshots.create() else {
+                throw CommandFailure(
+                    ENOSPC,
+                    "pool '\(pool.name)' has \(snapshots.living) snapshots, and the limit, with those that are being "
+                        + "trimmed, is \(MapLimits.snapshots): remove some")
+            }
+            pool.snapshots = snapshots
+            draft.set(pool)
+            draft.setNamespace(snap, of: pool.id, in: namespace)
+            return CommandResult("snapshot \(snap) of pool '\(pool.name)' is made", output: Bytes("\(snap)"))
         }
-        pool.snapshots = snapshots
-        draft.set(pool)
-        draft.setNamespace(snap, of: pool.id, in: arguments.optional("namespace").map { Name($0) })
-        var result = CommandResult("snapshot \(snap) of pool '\(pool.name)' is made")
-        result.output = Bytes("\(snap)")
-        return result
     }
 
     /// Removes a snapshot. One that was removed before is not an error, because the sender may have missed the first
     /// reply.
-    static func remove(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        var pool = try arguments.pool(in: draft.map)
-        guard let id = try arguments.number("snapid", in: 1...SnapID.last.rawValue) else {
-            _ = try arguments.required("snapid")
-            throw CommandFailure(EINVAL, "give the number of the snapshot as 'snapid'")
+    struct Remove: ChangeHandler {
+        var snapid: NumberArgument<UInt64>?
+        var target = PoolReference()
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            var pool = try target.existing(in: draft.map)
+            guard let id = try snapid?.value(in: 1...SnapID.last.rawValue) else { throw .missing("snapid") }
+            let before = pool
+            guard pool.snapshots?.remove(SnapID(id)) == true else {
+                throw noSuchSnapshot(id, in: pool)
+            }
+            if pool != before {
+                draft.set(pool)
+                draft.setNamespace(SnapID(id), of: pool.id, in: nil)
+            }
+            return "snapshot \(id) of pool '\(pool.name)' is removed"
         }
-        let before = pool
-        guard pool.snapshots?.remove(SnapID(id)) == true else {
-            throw noSuchSnapshot(id, in: pool)
-        }
-        if pool != before {
-            draft.set(pool)
-            draft.setNamespace(SnapID(id), of: pool.id, in: nil)
-        }
-        return CommandResult("snapshot \(id) of pool '\(pool.name)' is removed")
+    }
+
+    /// The arguments of both commands that decide who may send them.
+    package struct Subject: CommandArguments {
+        package var target: PoolReference
+        package var namespace: Name?
+        var snapid: NumberArgument<UInt64>?
+
+        /// Nil if there is no valid ID.
+        package var id: UInt64? { try? snapid?.value(in: 1...SnapID.last.rawValue) }
     }
 
     package static func noSuchSnapshot(_ id: UInt64, in pool: Pool) -> CommandFailure {

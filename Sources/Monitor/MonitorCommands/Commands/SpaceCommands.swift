@@ -4,21 +4,27 @@ import Wire
 
 /// `df`: how full the cluster and its pools are.
 enum SpaceCommands {
-    struct Free: ClusterCommand {
+    struct Free: ClusterCommand, QueryHandler {
         typealias Reply = SpaceReport
         static let entry = CommandEntry(
             "df", "Show how full the cluster and its pools are.", root: "stats",
-            script: CephFormat(.programsOfCeph, freeForScripts), .read(showUsage))
+            script: CephFormat(.programsOfCeph, freeForScripts))
         @Argument(help: "`detail` for the quotas, compression, and the data that is not encoded yet.") var detail:
             Detail?
+        /// Sent by `rados df`.
+        var what: String?
+        var pool: Name?
+        static let wire: WireFields = ["detail": .unsent, "pool": .nonEmpty]
         func text(_ report: SpaceReport) -> String { report.text(withQuotas: detail != nil) }
+
+        func answer(_ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            what == "objects" ? CommandResult(try ObjectSpace.show(view, of: pool)) : CommandResult(report(view))
+        }
     }
 
     /// `df` for scripts: adds fields that differ in Ceph but have the same value here.
-    static func freeForScripts(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure)
-        -> CommandResult
-    {
-        if arguments.optional("what") == "objects" { return try ObjectSpace.show(view, arguments) }
+    static func freeForScripts(_ view: ClusterView, _ command: Free) throws(CommandFailure) -> CephReport {
+        if command.what == "objects" { return try ObjectSpace.show(view, of: command.pool) }
         let report = report(view)
         var stats = JSONFields(report.stats)
         (stats["num_per_pool_osds"], stats["num_per_pool_omap_osds"]) = (report.stats.numOsds, report.stats.numOsds)
@@ -31,13 +37,7 @@ enum SpaceCommands {
             return fields
         }
         let classes = report.statsByClass.sorted { $0.key < $1.key }.map { ($0.key, JSONFields($0.value)) }
-        return CommandResult(
-            CephReport(["stats": stats, "stats_by_class": JSONFields(classes), "pools": pools] as JSONFields))
-    }
-
-    static func showUsage(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        if arguments.optional("what") == "objects" { return try ObjectSpace.show(view, arguments) }
-        return CommandResult(report(view))
+        return CephReport(["stats": stats, "stats_by_class": JSONFields(classes), "pools": pools] as JSONFields)
     }
 
     static func report(_ view: ClusterView) -> SpaceReport {

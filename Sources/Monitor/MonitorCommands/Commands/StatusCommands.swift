@@ -3,31 +3,25 @@ import ClusterMap
 
 /// `status`, `mon stat`: the cluster as a whole.
 enum StatusCommands {
-    struct Status: ClusterCommand {
-        typealias Reply = ClusterStatus
+    struct Status: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "status", "Show the state of the cluster, and why data is unavailable.", aliases: ["-s"],
-            root: "status", script: CephFormat(.programs, CephStatusReports.status), .read(status))
-    }
+            "status", "Show the state of the cluster, and why data is unavailable.", aliases: ["-s"], root: "status",
+            script: CephFormat(.programs, CephStatusReports.status))
 
-    static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(
+        func reply(_ view: ClusterView) -> ClusterStatus {
             ClusterStatus(
                 fsid: view.map.cluster.description, health: view.health, monmap: view.monitors,
                 osdmap: view.osdCounts, pgmap: view.pgCounts, gateways: view.gatewayCounts,
-                services: view.runningServices))
+                services: view.runningServices)
+        }
     }
 
-    struct Monitors: ClusterCommand {
-        typealias Reply = [MonitorReport]
+    struct Monitors: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "mon stat", "Show the monitors.", script: CephFormat(.allOfCeph, CephStatusReports.monitorStat),
-            .read(monitors))
+            "mon stat", "Show the monitors.", script: CephFormat(.allOfCeph, CephStatusReports.monitorStat))
         func text(_ monitors: [MonitorReport]) -> String { monitors.line }
-    }
 
-    static func monitors(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(view.monitors.mons)
+        func reply(_ view: ClusterView) -> [MonitorReport] { view.monitors.mons }
     }
 }
 

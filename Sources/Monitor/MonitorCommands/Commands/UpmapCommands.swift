@@ -6,60 +6,54 @@ import Wire
 
 /// `osd pg-upmap-items`, `osd rm-pg-upmap-items` and `osd balance`: exceptions from where CRUSH places PGs.
 enum UpmapCommands {
-    struct SetItems: ClusterCommand {
+    struct SetItems: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
             "osd pg-upmap-items", "Replace OSDs of a placement group.",
-            discussion: "`nacre osd pg-upmap-items 1.2f 3 5` moves the copy of PG 1.2f from osd.3 to osd.5.",
-            .change(set))
+            discussion: "`nacre osd pg-upmap-items 1.2f 3 5` moves the copy of PG 1.2f from osd.3 to osd.5.")
         @Argument(help: "The PG, such as 1.2f.") var pgid: String
         @Argument(help: "Pairs of OSDs: the one that is replaced, and its replacement.") var osds: [String]
-        var arguments: [String: String] { ["pgid": pgid, "ids": osds.joined(separator: " ")] }
+
+        /// Replaces OSDs of a PG. Refuses items that would have no effect, or that would break the rule.
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let (pg, pool) = try pg(named: pgid, draft.map)
+            let limit = Int(max(pool.size, MapLimits.poolSize))
+            guard osds.count.isMultiple(of: 2), osds.count / 2 <= limit else {
+                throw CommandFailure(
+                    EINVAL, "give pairs of OSDs, FROM TO, at most \(limit): these are \(osds.count) OSDs")
+            }
+            let ids = try osds.map(OSDID.init(typed:))
+            for id in ids { _ = try draft.map.existing(id) }
+            let items = stride(from: 0, to: ids.count, by: 2).map { UpmapItem(from: ids[$0], to: ids[$0 + 1]) }
+            do throws(BalanceError) { try draft.map.check(items, of: pg, in: pool) } catch {
+                throw CommandFailure(EINVAL, error.description)
+            }
+            if draft.map.exceptions.upmapItems[pg] != items {
+                var changes = PGExceptions()
+                changes.upmapItems[pg] = items
+                draft.set(changes)
+            }
+            let text = items.map(\.description).joined(separator: ",")
+            return "set \(pg) pg_upmap_items mapping to [\(text)]"
+        }
     }
 
-    /// Replaces OSDs of a PG. Refuses items that would have no effect, or that would break the rule.
-    static func set(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let (pg, pool) = try pg(arguments, draft.map)
-        let osds = try arguments.osdPairs(atMost: Int(max(pool.size, MapLimits.poolSize)))
-        for (from, to) in osds {
-            for osd in [from, to] { _ = try draft.map.existing(osd) }
-        }
-        let items = osds.map { UpmapItem(from: $0.0, to: $0.1) }
-        do throws(BalanceError) { try draft.map.check(items, of: pg, in: pool) } catch {
-            throw CommandFailure(EINVAL, error.description)
-        }
-        if draft.map.exceptions.upmapItems[pg] != items {
-            var changes = PGExceptions()
-            changes.upmapItems[pg] = items
-            draft.set(changes)
-        }
-        let text = items.map(\.description).joined(separator: ",")
-        return CommandResult("set \(pg) pg_upmap_items mapping to [\(text)]")
-    }
-
-    struct RemoveItems: ClusterCommand {
+    struct RemoveItems: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
-            "osd rm-pg-upmap-items", "Remove the upmap items of a placement group, so that CRUSH alone places it.",
-            .change(remove))
+            "osd rm-pg-upmap-items", "Remove the upmap items of a placement group, so that CRUSH alone places it.")
         @Argument(help: "The PG, such as 1.2f.") var pgid: String
-        var arguments: [String: String] { ["pgid": pgid] }
-    }
 
-    static func remove(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let (pg, _) = try pg(arguments, draft.map)
-        if draft.map.exceptions.upmapItems[pg] != nil {
-            var changes = PGExceptions()
-            changes.upmapItems[pg] = []
-            draft.set(changes)
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let (pg, _) = try pg(named: pgid, draft.map)
+            if draft.map.exceptions.upmapItems[pg] != nil {
+                var changes = PGExceptions()
+                changes.upmapItems[pg] = []
+                draft.set(changes)
+            }
+            return "clear \(pg) pg_upmap_items mapping"
         }
-        return CommandResult("clear \(pg) pg_upmap_items mapping")
     }
 
-    private static func pg(_ arguments: CommandArguments, _ map: OSDMap) throws(CommandFailure) -> (PGID, Pool) {
-        let text = try arguments.required("pgid")
+    private static func pg(named text: String, _ map: OSDMap) throws(CommandFailure) -> (PGID, Pool) {
         guard let pg = PGID(text) else {
             throw CommandFailure(EINVAL, "'\(Text.short(text))' is no group: give POOL.NUMBER, such as 1.2f")
         }
@@ -76,38 +70,26 @@ enum UpmapCommands {
     // MARK: Balance
 
     /// Replaces OSDs of PGs until every OSD has its share, or only shows these replacements.
-    static func balance(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let isDryRun = arguments.flag("dry-run")
-        let limit = try arguments.number("max-moves", in: 1...1_000_000) ?? MonitorBounds.balanceMoves
-        var pools: [PoolID]?
-        if let names = arguments.optional("pools"), !names.isEmpty {
-            pools = []
-            for name in names.split(atByte: " ") {
-                pools?.append(try draft.map.existingPool(Name(name)).id)
-            }
-        }
-        let plan = Balancer.plan(for: draft.map, pools: pools, limit: limit)
-        let report = BalanceReport(plan, draft.map, pools: pools, epoch: view.map.epoch, isDryRun: isDryRun)
-        if !isDryRun, !plan.changes.isEmpty { draft.set(plan.changes) }
-        return CommandResult(report)
-    }
-}
+    struct Balance: ChangeHandler {
+        var pools: String?
+        var dryRun = false
+        var maxMoves: NumberArgument<Int>?
+        static let wire: WireFields = ["dryRun": "dry-run", "maxMoves": "max-moves"]
 
-extension CommandArguments {
-    /// The OSDs of the argument `ids`, in pairs.
-    func osdPairs(atMost limit: Int) throws(CommandFailure) -> [(OSDID, OSDID)] {
-        let words = try required("ids").split(separator: " ").map(String.init)
-        guard words.count.isMultiple(of: 2), words.count / 2 <= limit else {
-            throw CommandFailure(
-                EINVAL, "give pairs of OSDs, FROM TO, at most \(limit): these are \(words.count) OSDs")
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let limit = try maxMoves?.value(in: 1...1_000_000) ?? MonitorBounds.balanceMoves
+            var pools: [PoolID]?
+            if let names = self.pools, !names.isEmpty {
+                pools = []
+                for name in names.split(atByte: " ") {
+                    pools?.append(try draft.map.existingPool(Name(name)).id)
+                }
+            }
+            let plan = Balancer.plan(for: draft.map, pools: pools, limit: limit)
+            let report = BalanceReport(plan, draft.map, pools: pools, epoch: view.map.epoch, isDryRun: dryRun)
+            if !dryRun, !plan.changes.isEmpty { draft.set(plan.changes) }
+            return CommandResult(report)
         }
-        var pairs: [(OSDID, OSDID)] = []
-        for index in stride(from: 0, to: words.count, by: 2) {
-            pairs.append((try Self.osd(words[index]), try Self.osd(words[index + 1])))
-        }
-        return pairs
     }
 }
 

@@ -6,63 +6,54 @@ import Wire
 enum WebhookCommands {
     static let all: [any ClusterCommand.Type] = [Change.self, Test.self, Status.self, Remove.self]
 
-    struct Change: ClusterCommand {
+    struct Change: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
             "webhook set", "Send changes of health, and the loss of the quorum, to a URL.",
-            discussion: "The URL is a secret, so it is read from a file. The first message has the current health.",
-            .change(change))
+            discussion: "The URL is a secret, so it is read from a file. The first message has the current health.")
         @Option(help: "json, slack, discord, teams or ntfy. Default: what the URL's host suggests, or else json.")
         var type: String?
+        var input = CommandInput()
         static var inputKind: String? { "a file with the URL" }
-        var arguments: [String: String] { type.map { ["type": $0] } ?? [:] }
-    }
 
-    static func change(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        try draft.require(.webhook)
-        let url = try WebhookURL(arguments.input), name = arguments.optional("type") ?? url.likelyKind.rawValue
-        guard let kind = WebhookRecord.Kind(rawValue: name) else {
-            throw CommandFailure(
-                EINVAL, "there is no type '\(Text.short(name))': give json, slack, discord, teams or ntfy")
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            try draft.require(.webhook)
+            let url = try WebhookURL(input.bytes), name = type ?? url.likelyKind.rawValue
+            guard let kind = WebhookRecord.Kind(rawValue: name) else {
+                throw CommandFailure(
+                    EINVAL, "there is no type '\(Text.short(name))': give json, slack, discord, teams or ntfy")
+            }
+            return try start(url.text, kind, &draft)
         }
-        return try start(url.text, kind, &draft)
     }
 
-    struct Test: ClusterCommand {
-        static let entry = CommandEntry("webhook test", "Send the current health to the webhook.", .change(test))
+    struct Test: ClusterCommand, ChangeHandler {
+        static let entry = CommandEntry("webhook test", "Send the current health to the webhook.")
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let webhook = try existingWebhook(draft.records)
+            return try start(webhook.url, webhook.kind, &draft)
+        }
     }
 
-    static func test(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let webhook = try existingWebhook(draft.records)
-        return try start(webhook.url, webhook.kind, &draft)
-    }
+    struct Status: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("webhook status", "Show whether the last message has arrived.")
 
-    struct Status: ClusterCommand {
-        typealias Reply = WebhookReport
-        static let entry = CommandEntry("webhook status", "Show whether the last message has arrived.", .read(status))
-    }
-
-    static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let webhook = try existingWebhook(view.records)
-        return CommandResult(
-            WebhookReport(
+        func reply(_ view: ClusterView) throws(CommandFailure) -> WebhookReport {
+            let webhook = try existingWebhook(view.records)
+            return WebhookReport(
                 host: try WebhookURL(Bytes(webhook.url)).host, type: webhook.kind,
-                delivered: webhook.deliveryTime.map(Text.time), failure: webhook.failure))
+                delivered: webhook.deliveryTime.map(Text.time), failure: webhook.failure)
+        }
     }
 
-    struct Remove: ClusterCommand {
-        static let entry = CommandEntry("webhook rm", "Stop sending messages, and forget the URL.", .change(remove))
-    }
+    struct Remove: ClusterCommand, ChangeHandler {
+        static let entry = CommandEntry("webhook rm", "Stop sending messages, and forget the URL.")
 
-    static func remove(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        guard draft.records.webhook != nil else { return CommandResult("there is no webhook") }
-        draft.setRecord(WebhookRecord.key, to: nil)
-        return CommandResult("removed the webhook")
+        func apply(to draft: inout MapDraft, _ view: ClusterView) -> CommandResult {
+            guard draft.records.webhook != nil else { return "there is no webhook" }
+            draft.setRecord(WebhookRecord.key, to: nil)
+            return "removed the webhook"
+        }
     }
 
     /// Nothing has been delivered to a new record, so the leader sends a message at once.
@@ -70,7 +61,7 @@ enum WebhookCommands {
         _ url: String, _ kind: WebhookRecord.Kind, _ draft: inout MapDraft
     ) throws(CommandFailure) -> CommandResult {
         try draft.store(WebhookRecord(url: url, kind: kind, epoch: draft.epoch), at: WebhookRecord.key)
-        return CommandResult("sending a message of type \(kind): `nacre webhook status` shows the result")
+        return "sending a message of type \(kind): `nacre webhook status` shows the result"
     }
 
     private static func existingWebhook(_ records: MonitorRecords) throws(CommandFailure) -> WebhookRecord {

@@ -16,50 +16,50 @@ package enum FileSystemCommands {
         CommandFailure(ENOENT, "file system '\(Text.short(name))' does not exist: `nacre fs ls` shows those that do")
     }
 
-    struct Create: ClusterCommand {
+    struct Create: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
-            "fs volume create", "Create a file system with its two pools, and admit Ceph's clients.", .change(create))
-        @Argument(help: "Its name.") var name: String
-        var arguments: [String: String] { ["vol_name": name] }
-    }
+            "fs volume create", "Create a file system with its two pools, and admit Ceph's clients.")
+        @Argument(help: "Its name.") var name: Name
+        static let wire: WireFields = ["name": "vol_name"]
 
-    /// An existing file system is not an error, because the sender may have missed the first reply.
-    static func create(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let name = try arguments.name("vol_name")
-        if draft.records.fileSystem(name) != nil {
-            return CommandResult("file system '\(name)' already exists" + mountAdvice(name, view))
-        }
-        guard name.isASCII, name.utf8.count <= nameLimit, name != "all",
-            name.text.allSatisfy({ $0.isLetter || $0.isNumber || "-_.".contains($0) })
-        else {
-            throw CommandFailure(
-                EINVAL,
-                "'\(Text.short(name))' cannot name a file system: use up to \(nameLimit) of A-Z a-z 0-9 - _ . and not 'all'"
-            )
-        }
-        try draft.require(.fileSystems)
-        guard draft.records.fileSystems.count < countLimit else {
-            throw CommandFailure(ENOSPC, "the cluster has \(countLimit) file systems: use subvolumes, or remove one")
-        }
-        var pools: [PoolID] = []
-        for role in FileSystemPool.Role.allCases {
-            let pool = FileSystemPool(of: name, role).name
-            guard draft.map.pool(named: pool) == nil else {
-                throw CommandFailure(EEXIST, "pool '\(pool)' exists already: rename it, or choose another name")
+        /// An existing file system is not an error, because the sender may have missed the first reply.
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            if draft.records.fileSystem(name) != nil {
+                return CommandResult("file system '\(name)' already exists" + mountAdvice(name, view))
             }
-            pools.append(draft.map.nextPool)
-            _ = try PoolCommands.create(
-                &draft, view, .makeInternal(["pool": pool.text, "application": FileSystemPool.application]))
+            guard name.isASCII, name.utf8.count <= nameLimit, name != "all",
+                name.text.allSatisfy({ $0.isLetter || $0.isNumber || "-_.".contains($0) })
+            else {
+                throw CommandFailure(
+                    EINVAL,
+                    "'\(Text.short(name))' cannot name a file system: use up to \(nameLimit) of A-Z a-z 0-9 - _ . and not 'all'"
+                )
+            }
+            try draft.require(.fileSystems)
+            guard draft.records.fileSystems.count < countLimit else {
+                throw CommandFailure(
+                    ENOSPC, "the cluster has \(countLimit) file systems: use subvolumes, or remove one")
+            }
+            var pools: [PoolID] = []
+            for role in FileSystemPool.Role.allCases {
+                let pool = FileSystemPool(of: name, role).name
+                guard draft.map.pool(named: pool) == nil else {
+                    throw CommandFailure(EEXIST, "pool '\(pool)' exists already: rename it, or choose another name")
+                }
+                pools.append(draft.map.nextPool)
+                let arguments = ["pool": pool.text, "application": FileSystemPool.application]
+                _ = try PoolCommands.Create(CommandRequest(number: 0, words: [], arguments: arguments)).apply(
+                    to: &draft, view)
+            }
+            var setting = SettingCommands.Change()
+            (setting.who, setting.name, setting.value) = ("global", DaemonOption.cephClients.name, "true")
+            _ = try setting.apply(to: &draft, view)
+            guard draft.records.admitsCephClients else {
+                throw CommandFailure(EPERM, "ceph_clients is false for OSDs: run `nacre config rm osd ceph_clients`")
+            }
+            draft.set(FileSystemRecord(name: name, metadataPool: pools[0], dataPool: pools[1], epoch: draft.epoch))
+            return CommandResult("file system '\(name)' created" + mountAdvice(name, view))
         }
-        _ = try SettingCommands.set(
-            &draft, view, .makeInternal(["who": "global", "name": DaemonOption.cephClients.name, "value": "true"]))
-        guard draft.records.admitsCephClients else {
-            throw CommandFailure(EPERM, "ceph_clients is false for OSDs: run `nacre config rm osd ceph_clients`")
-        }
-        draft.set(FileSystemRecord(name: name, metadataPool: pools[0], dataPool: pools[1], epoch: draft.epoch))
-        return CommandResult("file system '\(name)' created" + mountAdvice(name, view))
     }
 
     private static func mountAdvice(_ name: Name, _ view: ClusterView) -> String {
@@ -72,34 +72,30 @@ package enum FileSystemCommands {
             + "  mount -t ceph \(monitors):/ /mnt -o name=\(name),mds_namespace=\(name),ms_mode=prefer-crc"
     }
 
-    struct Remove: ClusterCommand {
-        static let entry = CommandEntry(
-            "fs volume rm", "Delete a file system with its pools and all files.", .change(remove))
-        @Argument(help: "Its name.") var volName: String
+    struct Remove: ClusterCommand, ChangeHandler {
+        static let entry = CommandEntry("fs volume rm", "Delete a file system with its pools and all files.")
+        @Argument(help: "Its name.") var volName: Name
         @Flag(help: "Confirm the loss of all its files.") var yesIReallyMeanIt = false
-        var arguments: [String: String] { ["vol_name": volName].adding("yes-i-really-mean-it", if: yesIReallyMeanIt) }
+
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let fileSystem = try draft.records.existingFileSystem(volName), name = fileSystem.name
+            guard yesIReallyMeanIt else {
+                throw CommandFailure(EPERM, "this DESTROYS all files in '\(name)': add --yes-i-really-mean-it")
+            }
+            draft.setRecord(MonitorRecords.fileSystemKey(name), to: nil)
+            SubvolumeKeyCommands.revokeGrants(&draft) { $0.text.utf8.starts(with: "\(name)/".utf8) }
+            for role in FileSystemPool.Role.allCases {
+                if let pool = draft.map.pool(named: FileSystemPool(of: name, role).name) {
+                    try PoolCommands.delete(pool, &draft, view)
+                }
+            }
+            return "file system '\(name)' and its pools are removed"
+        }
     }
 
-    static func remove(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let fileSystem = try arguments.fileSystem(in: draft.records), name = fileSystem.name
-        guard arguments.flag("yes-i-really-mean-it") else {
-            throw CommandFailure(EPERM, "this DESTROYS all files in '\(name)': add --yes-i-really-mean-it")
-        }
-        draft.setRecord(MonitorRecords.fileSystemKey(name), to: nil)
-        SubvolumeKeyCommands.revokeGrants(&draft) { $0.text.utf8.starts(with: "\(name)/".utf8) }
-        for role in FileSystemPool.Role.allCases {
-            let pool = FileSystemPool(of: name, role).name.text
-            _ = try PoolCommands.delete(
-                &draft, view, .makeInternal(["pool": pool, "pool2": pool, "yes-i-really-really-mean-it": "true"]))
-        }
-        return CommandResult("file system '\(name)' and its pools are removed")
-    }
-
-    struct Change: ClusterCommand {
-        static let entry = CommandEntry("fs set", "Set a variable of a file system.", .change(set))
-        @Argument(help: FileSystemArgument.help) var volName: String
+    struct Change: ClusterCommand, ChangeHandler {
+        static let entry = CommandEntry("fs set", "Set a variable of a file system.")
+        @Argument(help: FileSystemArgument.help) var volName: Name
         @Argument(
             help: """
                 max_mds: how many servers are active. session_timeout: the seconds of silence after which a client is \
@@ -107,29 +103,25 @@ package enum FileSystemCommands {
                 """)
         var variable: String
         @Argument(help: "The new value.") var value: String
-        var arguments: [String: String] { ["vol_name": volName, "var": variable, "val": value] }
-    }
+        static let wire: WireFields = ["value": "val"]
 
-    static func set(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        var fileSystem = try arguments.fileSystem(in: draft.records)
-        let (variable, value) = (try arguments.required("var"), try arguments.required("val"))
-        switch (variable, value) {
-        case ("session_timeout", _):
-            fileSystem.sessionTimeout = try CommandArguments.number(
-                value, variable, in: FileSystemRecord.sessionTimeouts)
-            draft.set(fileSystem)
-        case ("max_mds", _):
-            fileSystem.wantedRanks = Int(
-                try CommandArguments.number(value, variable, in: 1...UInt32(FileSystemRecord.rankLimit)))
-            draft.set(fileSystem)
-        case ("allow_new_snaps", "true"): break
-        default:
-            throw CommandFailure(
-                EINVAL, "'\(Text.short(variable))' cannot be set: the variables are max_mds and session_timeout")
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            var fileSystem = try draft.records.existingFileSystem(volName)
+            switch (variable, value) {
+            case ("session_timeout", _):
+                fileSystem.sessionTimeout = try parseNumber(value, variable, in: FileSystemRecord.sessionTimeouts)
+                draft.set(fileSystem)
+            case ("max_mds", _):
+                fileSystem.wantedRanks = Int(
+                    try parseNumber(value, variable, in: 1...UInt32(FileSystemRecord.rankLimit)))
+                draft.set(fileSystem)
+            case ("allow_new_snaps", "true"): break
+            default:
+                throw CommandFailure(
+                    EINVAL, "'\(Text.short(variable))' cannot be set: the variables are max_mds and session_timeout")
+            }
+            return "set file system '\(fileSystem.name)' \(variable) to \(value)"
         }
-        return CommandResult("set file system '\(fileSystem.name)' \(variable) to \(value)")
     }
 
     // MARK: Keys
@@ -142,68 +134,62 @@ package enum FileSystemCommands {
     /// The commands that go to a metadata server first. Its reply becomes their input.
     package static let preparedCommands = keyCommands + [SubvolumeKeyCommands.removeCommand]
 
-    struct Authorize: ClusterCommand {
+    struct Authorize: ClusterCommand, ChangeHandler {
         typealias Reply = [EntityReport]
         static let entry = CommandEntry(
             "fs authorize", "Create a key for paths of a file system, and show it in the form of a keyring.",
             discussion: """
                 A path protects names only. To protect data too, give the path of a subvolume that was created with \
                 --namespace-isolated.
-                """, .change(authorize))
-        @Argument(help: FileSystemArgument.help) var volName: String
+                """)
+        @Argument(help: FileSystemArgument.help) var volName: Name
         @Argument(help: "Such as client.web.") var entity: String
         @Argument(
             help: "Pairs of a path and its rights: r, or rw with p for quotas and s for snapshots, as in / r /web rws.")
         var capabilities: [String]
-        var arguments: [String: String] {
-            ["vol_name": volName, "entity": entity, "caps": capabilities.joined(separator: "\n")]
-        }
-        var isSecret: Bool { true }
-        func text(_ entities: [EntityReport]) -> String { entities.keyring }
-    }
+        var input = CommandInput()
+        static let wire: WireFields = ["capabilities": .lines("caps")]
 
-    /// The input has the pool namespace of each path, from the metadata server. It is empty if the data is not
-    /// isolated.
-    static func authorize(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let fileSystem = try arguments.fileSystem(in: draft.records).name, name = try arguments.entity()
-        let tokens = try arguments.required("caps").split(separator: "\n").map(String.init)
-        let namespaces = try arguments.decodeInput([String].self)
-        guard tokens.count == 2 * namespaces.count, name.text.hasPrefix("client.") else {
-            throw CommandFailure(EINVAL, "give a client, and pairs of a path and its rights, as in client.web / rw")
-        }
-        var (paths, data) = ([String](), [String]())
-        for (index, namespace) in namespaces.enumerated() {
-            let grant = try PathGrant(
-                tokens[2 * index + 1], at: tokens[2 * index], namespace: namespace, in: fileSystem)
-            paths.append(grant.names)
-            if !data.contains(grant.data) { data.append(grant.data) }
-        }
-        let capabilities = [
-            "mon": "allow r fsname=\(fileSystem)", "mds": paths.joined(separator: ", "),
-            "osd": data.joined(separator: ", "),
-        ]
-        try CommandArguments.validateCapabilities(capabilities)
-        var entry = Keyring.Entry(name: name, secret: view.newSecret(for: name), capabilities: capabilities)
-        if let existing = draft.records.entity(name) {
-            guard existing.capabilities == capabilities else {
-                throw CommandFailure(
-                    EINVAL,
-                    "\(name) exists with other rights: change them with `auth caps`, or remove it with `auth rm`")
+        /// The input has the pool namespace of each path, from the metadata server. It is empty if the data is not
+        /// isolated.
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let fileSystem = try draft.records.existingFileSystem(volName).name, name = try EntityName(typed: entity)
+            let namespaces = try input.decode([String].self)
+            guard capabilities.count == 2 * namespaces.count, name.text.hasPrefix("client.") else {
+                throw CommandFailure(EINVAL, "give a client, and pairs of a path and its rights, as in client.web / rw")
             }
-            entry = existing
-        } else {
-            try draft.createEntity(entry)
+            var (paths, data) = ([String](), [String]())
+            for (index, namespace) in namespaces.enumerated() {
+                let grant = try PathGrant(
+                    capabilities[2 * index + 1], at: capabilities[2 * index], namespace: namespace, in: fileSystem)
+                paths.append(grant.names)
+                if !data.contains(grant.data) { data.append(grant.data) }
+            }
+            let granted = [
+                "mon": "allow r fsname=\(fileSystem)", "mds": paths.joined(separator: ", "),
+                "osd": data.joined(separator: ", "),
+            ]
+            try Capabilities.validate(granted)
+            var entry = Keyring.Entry(name: name, secret: view.newSecret(for: name), capabilities: granted)
+            if let existing = draft.records.entity(name) {
+                guard existing.capabilities == granted else {
+                    throw CommandFailure(
+                        EINVAL,
+                        "\(name) exists with other rights: change them with `auth caps`, or remove it with `auth rm`")
+                }
+                entry = existing
+            } else {
+                try draft.createEntity(entry)
+            }
+            entry.capabilities = [:]
+            var result = CommandResult([EntityReport(entry)])
+            if namespaces.indices.contains(where: { namespaces[$0].isEmpty && capabilities[2 * $0] != "/" }) {
+                result.message =
+                    "data is not isolated: this key can reach the content of all files in '\(fileSystem)'; "
+                    + "use a subvolume with --namespace-isolated to prevent that"
+            }
+            return result
         }
-        entry.capabilities = [:]
-        var result = CommandResult([EntityReport(entry)])
-        if namespaces.indices.contains(where: { namespaces[$0].isEmpty && tokens[2 * $0] != "/" }) {
-            result.message =
-                "data is not isolated: this key can reach the content of all files in '\(fileSystem)'; "
-                + "use a subvolume with --namespace-isolated to prevent that"
-        }
-        return result
     }
 }
 
@@ -211,20 +197,12 @@ enum FileSystemArgument {
     static var help: ArgumentHelp { ArgumentHelp("The file system.", valueName: "fs") }
 }
 
-extension CommandArguments {
-    /// Builds the arguments for calling another command internally.
-    fileprivate static func makeInternal(_ arguments: [String: String]) -> CommandArguments {
-        CommandArguments(CommandRequest(number: 0, words: [], arguments: arguments))
-    }
-
-    func fileSystem(in records: MonitorRecords) throws(CommandFailure) -> FileSystemRecord {
-        let name = try name("vol_name")
-        guard let found = records.fileSystem(name) else { throw FileSystemCommands.missing(name) }
+extension MonitorRecords {
+    func existingFileSystem(_ name: Name) throws(CommandFailure) -> FileSystemRecord {
+        guard let found = fileSystem(name) else { throw FileSystemCommands.missing(name) }
         return found
     }
-}
 
-extension MonitorRecords {
     /// Refuses the action if the pool belongs to a file system.
     func guardOutsideFileSystems(_ pool: Pool, _ action: String) throws(CommandFailure) {
         guard let owner = FileSystemPool(pool.name, application: pool.application)?.fileSystem, fileSystem(owner) != nil

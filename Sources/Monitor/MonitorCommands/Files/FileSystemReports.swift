@@ -13,57 +13,48 @@ enum FileSystemReports {
         OkToStop.self,
     ]
 
-    private static func makeQueryHandler(_ make: @escaping @Sendable (ClusterView) -> CephReport)
-        -> CommandTable.Function
-    {
-        .read { view, _ in CommandResult(make(view)) }
-    }
+    struct List: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("fs ls", "Show the file systems and their pools.")
 
-    struct List: ClusterCommand {
-        typealias Reply = CephReport
-        static let entry = CommandEntry("fs ls", "Show the file systems and their pools.", makeQueryHandler(list))
-    }
-
-    private static func list(_ view: ClusterView) -> CephReport {
-        let all = view.records.fileSystems
-        let lines = all.map {
-            "name: \($0.name), metadata pool: \($0.pool(.metadata)), data pools: [\($0.pool(.data)) ]"
+        func reply(_ view: ClusterView) -> CephReport {
+            let all = view.records.fileSystems
+            let lines = all.map {
+                "name: \($0.name), metadata pool: \($0.pool(.metadata)), data pools: [\($0.pool(.data)) ]"
+            }
+            let fields = all.map { each -> JSONFields in
+                [
+                    "name": each.name, "metadata_pool": each.pool(.metadata), "metadata_pool_id": each.metadataPool,
+                    "data_pool_ids": [each.dataPool], "data_pools": [each.pool(.data)],
+                ]
+            }
+            return CephReport(fields, text: all.isEmpty ? "No filesystems enabled" : lines.joined(separator: "\n"))
         }
-        let fields = all.map { each -> JSONFields in
-            [
-                "name": each.name, "metadata_pool": each.pool(.metadata), "metadata_pool_id": each.metadataPool,
-                "data_pool_ids": [each.dataPool], "data_pools": [each.pool(.data)],
+    }
+
+    struct Volumes: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("fs volume ls", "Show the names of the file systems.")
+
+        func reply(_ view: ClusterView) -> CephReport {
+            CephReport(view.records.fileSystems.map { ["name": $0.name] as JSONFields })
+        }
+    }
+
+    struct VolumeInfo: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("fs volume info", "Show the size and the pools of a file system.")
+        @Argument(help: FileSystemArgument.help) var volName: Name
+
+        func reply(_ view: ClusterView) throws(CommandFailure) -> CephReport {
+            let fileSystem = try view.records.existingFileSystem(volName)
+            let metrics = view.metadataServers.statistics(of: fileSystem)
+            let pools: JSONFields = [
+                "data": [space(of: fileSystem.dataPool, view)], "metadata": [space(of: fileSystem.metadataPool, view)],
             ]
+            let fields: JSONFields = [
+                "mon_addrs": view.monitors.mons.map(\.addr), "pending_subvolume_deletions": metrics?.removals,
+                "pools": pools, "used_size": metrics?.bytes,
+            ]
+            return CephReport(fields)
         }
-        return CephReport(fields, text: all.isEmpty ? "No filesystems enabled" : lines.joined(separator: "\n"))
-    }
-
-    struct Volumes: ClusterCommand {
-        typealias Reply = CephReport
-        static let entry = CommandEntry(
-            "fs volume ls", "Show the names of the file systems.",
-            makeQueryHandler { CephReport($0.records.fileSystems.map { ["name": $0.name] as JSONFields }) })
-    }
-
-    struct VolumeInfo: ClusterCommand {
-        typealias Reply = CephReport
-        static let entry = CommandEntry("fs volume info", "Show the size and the pools of a file system.", .read(info))
-        @Argument(help: FileSystemArgument.help) var volName: String
-        var arguments: [String: String] { ["vol_name": volName] }
-    }
-
-    private static func info(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
-    {
-        let fileSystem = try arguments.fileSystem(in: view.records)
-        let metrics = view.metadataServers.statistics(of: fileSystem)
-        let pools: JSONFields = [
-            "data": [space(of: fileSystem.dataPool, view)], "metadata": [space(of: fileSystem.metadataPool, view)],
-        ]
-        let fields: JSONFields = [
-            "mon_addrs": view.monitors.mons.map(\.addr), "pending_subvolume_deletions": metrics?.removals,
-            "pools": pools, "used_size": metrics?.bytes,
-        ]
-        return CommandResult(CephReport(fields))
     }
 
     private static func space(of id: Int64, _ view: ClusterView) -> JSONFields {
@@ -71,73 +62,69 @@ enum FileSystemReports {
         return ["name": pool?.name, "used": pool?.stats.bytesUsed, "avail": pool?.stats.maxAvail]
     }
 
-    struct Status: ClusterCommand {
-        typealias Reply = CephReport
-        static let entry = CommandEntry(
-            "fs status", "Show the servers, the clients, and who waits for whom.", .read(status))
-        @Argument(help: ArgumentHelp("The file system. Default: all.", valueName: "fs")) var volName: String?
-        var arguments: [String: String] { volName.map { ["vol_name": $0] } ?? [:] }
-    }
+    struct Status: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("fs status", "Show the servers, the clients, and who waits for whom.")
+        @Argument(help: ArgumentHelp("The file system. Default: all.", valueName: "fs")) var volName: Name?
+        static let wire: WireFields = ["volName": .nonEmpty]
 
-    private static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure)
-        -> CommandResult
-    {
-        let all = view.records.fileSystems
-        let selected = arguments.optional("vol_name") == nil ? all : [try arguments.fileSystem(in: view.records)]
-        var (servers, clients, pools) = ([JSONFields](), [JSONFields](), [JSONFields]())
-        var (rows, waits) = ([[String]](), [String]())
-        for each in selected {
-            for (number, rank) in each.ranks.enumerated() {
-                let metrics = view.metadataServers.beacon(of: rank)?.statistics ?? MetadataBeacon.Statistics()
-                let (name, state) = (rank.server?.name ?? "", view.state(ofRank: number, of: each) ?? "failed")
-                servers.append([
-                    "name": name, "rank": number, "state": state, "caps": metrics.capabilities, "inos": metrics.files,
-                    "requests": metrics.requests, "waits": metrics.waits,
-                ])
-                rows.append([
-                    each.name.text, "\(number)", name, state, "\(metrics.clients)", "\(metrics.files)",
-                    TextFormat.bytes(metrics.bytes), "\(metrics.waitingRequests)",
-                ])
-                waits += metrics.waits.map(Text.clean)
+        func reply(_ view: ClusterView) throws(CommandFailure) -> CephReport {
+            let all = view.records.fileSystems
+            let selected = if let volName { [try view.records.existingFileSystem(volName)] } else { all }
+            var (servers, clients, pools) = ([JSONFields](), [JSONFields](), [JSONFields]())
+            var (rows, waits) = ([[String]](), [String]())
+            for each in selected {
+                for (number, rank) in each.ranks.enumerated() {
+                    let metrics = view.metadataServers.beacon(of: rank)?.statistics ?? MetadataBeacon.Statistics()
+                    let (name, state) = (rank.server?.name ?? "", view.state(ofRank: number, of: each) ?? "failed")
+                    servers.append([
+                        "name": name, "rank": number, "state": state, "caps": metrics.capabilities,
+                        "inos": metrics.files,
+                        "requests": metrics.requests, "waits": metrics.waits,
+                    ])
+                    rows.append([
+                        each.name.text, "\(number)", name, state, "\(metrics.clients)", "\(metrics.files)",
+                        TextFormat.bytes(metrics.bytes), "\(metrics.waitingRequests)",
+                    ])
+                    waits += metrics.waits.map(Text.clean)
+                }
+                clients.append(["fs": each.name, "clients": view.metadataServers.statistics(of: each)?.clients ?? 0])
+                for (id, type) in [(each.metadataPool, "metadata"), (each.dataPool, "data")] {
+                    pools.append(space(of: id, view).with(["id": id, "type": type]))
+                }
             }
-            clients.append(["fs": each.name, "clients": view.metadataServers.statistics(of: each)?.clients ?? 0])
-            for (id, type) in [(each.metadataPool, "metadata"), (each.dataPool, "data")] {
-                pools.append(space(of: id, view).with(["id": id, "type": type]))
-            }
+            let standbys = view.metadataServers.standbys(besides: all)
+            servers += standbys.map { ["name": $0.name, "state": "standby"] }
+            rows += standbys.map { ["-", "-", $0.name, "standby", "", "", "", ""] }
+            let titles: [(String, Alignment)] = [
+                ("FS", .left), ("RANK", .right), ("MDS", .left), ("STATE", .left), ("CLIENTS", .right),
+                ("FILES", .right),
+                ("SIZE", .right),
+                ("WAITING", .right),
+            ]
+            let fields: JSONFields = [
+                "clients": clients, "mdsmap": servers, "pools": pools,
+                "filesystems": selected.map { describe($0, view) },
+                "mds_version": CephRelease.line("nacre"),
+            ]
+            let text = (TextFormat.table(titles, rows).split(separator: "\n").map(String.init) + waits).joined(
+                separator: "\n")
+            return CephReport(fields, text: text)
         }
-        let standbys = view.metadataServers.standbys(besides: all)
-        servers += standbys.map { ["name": $0.name, "state": "standby"] }
-        rows += standbys.map { ["-", "-", $0.name, "standby", "", "", "", ""] }
-        let titles: [(String, Alignment)] = [
-            ("FS", .left), ("RANK", .right), ("MDS", .left), ("STATE", .left), ("CLIENTS", .right), ("FILES", .right),
-            ("SIZE", .right),
-            ("WAITING", .right),
-        ]
-        let fields: JSONFields = [
-            "clients": clients, "mdsmap": servers, "pools": pools, "filesystems": selected.map { describe($0, view) },
-            "mds_version": CephRelease.line("nacre"),
-        ]
-        let text = (TextFormat.table(titles, rows).split(separator: "\n").map(String.init) + waits).joined(
-            separator: "\n")
-        return CommandResult(CephReport(fields, text: text))
     }
 
-    struct Dump: ClusterCommand {
-        typealias Reply = CephReport
-        static let entry = CommandEntry(
-            "fs dump", "Show all that the monitors know of file systems and their servers.",
-            makeQueryHandler { CephReport(dump($0)) })
+    struct Dump: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("fs dump", "Show all that the monitors know of file systems and their servers.")
+
+        func reply(_ view: ClusterView) -> CephReport { CephReport(dump(view)) }
     }
 
-    struct Get: ClusterCommand {
-        typealias Reply = CephReport
-        static let entry = CommandEntry(
-            "fs get", "Show all that the monitors know of one file system.",
-            .read { view, arguments throws(CommandFailure) in
-                CommandResult(CephReport(describe(try arguments.fileSystem(in: view.records), view)))
-            })
-        @Argument(help: FileSystemArgument.help) var volName: String
-        var arguments: [String: String] { ["vol_name": volName] }
+    struct Get: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("fs get", "Show all that the monitors know of one file system.")
+        @Argument(help: FileSystemArgument.help) var volName: Name
+
+        func reply(_ view: ClusterView) throws(CommandFailure) -> CephReport {
+            CephReport(describe(try view.records.existingFileSystem(volName), view))
+        }
     }
 
     private static func dump(_ view: ClusterView) -> JSONFields {
@@ -187,62 +174,58 @@ enum FileSystemReports {
 
     // MARK: Servers
 
-    struct Stat: ClusterCommand {
-        typealias Reply = CephReport
-        static let entry = CommandEntry("mds stat", "Show the metadata servers in one line.", makeQueryHandler(stat))
-    }
+    struct Stat: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("mds stat", "Show the metadata servers in one line.")
 
-    private static func stat(_ view: ClusterView) -> CephReport {
-        let all = view.records.fileSystems, standbys = view.metadataServers.standbys(besides: all).count
-        let active = all.map { each in
-            let (live, count) = (view.liveRanks(of: each), each.ranks.count)
-            let servers = live.map { "\($0.rank)=\($0.server.name)=up:\($0.state)" }.joined(separator: ",")
-            let listed = live.isEmpty ? "" : " {\(servers)}"
-            return live.count == count
-                ? "\(each.name):\(count)\(listed)"
-                : "\(each.name):\(live.count)/\(count)\(listed) \(count - live.count) failed"
+        func reply(_ view: ClusterView) -> CephReport {
+            let all = view.records.fileSystems, standbys = view.metadataServers.standbys(besides: all).count
+            let active = all.map { each in
+                let (live, count) = (view.liveRanks(of: each), each.ranks.count)
+                let servers = live.map { "\($0.rank)=\($0.server.name)=up:\($0.state)" }.joined(separator: ",")
+                let listed = live.isEmpty ? "" : " {\(servers)}"
+                return live.count == count
+                    ? "\(each.name):\(count)\(listed)"
+                    : "\(each.name):\(live.count)/\(count)\(listed) \(count - live.count) failed"
+            }
+            let text = (active + (standbys > 0 ? ["\(standbys) up:standby"] : [])).joined(separator: " ")
+            return CephReport(["fsmap": dump(view)] as JSONFields, text: text)
         }
-        let text = (active + (standbys > 0 ? ["\(standbys) up:standby"] : [])).joined(separator: " ")
-        return CephReport(["fsmap": dump(view)] as JSONFields, text: text)
     }
 
-    struct Metadata: ClusterCommand {
-        typealias Reply = CephReport
+    struct Metadata: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
-            "mds metadata", "Show the names and addresses of the metadata servers.", isShown: false,
-            makeQueryHandler { view in
-                let servers = view.metadataServers.servers.values.map(\.beacon.server).sorted { $0.name < $1.name }
-                return CephReport(servers.map { ["name": $0.name, "addr": $0.address] as JSONFields })
-            })
+            "mds metadata", "Show the names and addresses of the metadata servers.", isShown: false)
+
+        func reply(_ view: ClusterView) -> CephReport {
+            let servers = view.metadataServers.servers.values.map(\.beacon.server).sorted { $0.name < $1.name }
+            return CephReport(servers.map { ["name": $0.name, "addr": $0.address] as JSONFields })
+        }
     }
 
-    struct Versions: ClusterCommand {
-        typealias Reply = CephReport
-        static let entry = CommandEntry(
-            "mds versions", "Count the metadata servers.", isShown: false,
-            makeQueryHandler { view in
-                let count = view.metadataServers.servers.count
-                return CephReport(JSONFields(count == 0 ? [] : [(CephRelease.line("nacre"), count)]))
-            })
+    struct Versions: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry("mds versions", "Count the metadata servers.", isShown: false)
+
+        func reply(_ view: ClusterView) -> CephReport {
+            let count = view.metadataServers.servers.count
+            return CephReport(JSONFields(count == 0 ? [] : [(CephRelease.line("nacre"), count)]))
+        }
     }
 
-    struct OkToStop: ClusterCommand {
-        static let entry = CommandEntry(
-            "mds ok-to-stop", "Check that standbys can replace these servers.", .read(okToStop))
+    struct OkToStop: ClusterCommand, QueryHandler {
+        static let entry = CommandEntry("mds ok-to-stop", "Check that standbys can replace these servers.")
         @Argument(help: "Their names.") var ids: [String] = []
-        var arguments: [String: String] { ["ids": ids.joined(separator: " ")] }
-    }
+        static let wire: WireFields = ["ids": .mayBeEmpty]
 
-    private static func okToStop(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure)
-        -> CommandResult
-    {
-        let names = (arguments.optional("ids") ?? "").split(separator: " ").map { String($0.trimmingPrefix("mds.")) }
-        let all = view.records.fileSystems
-        let stopped = all.flatMap(view.liveRanks).count { names.contains($0.server.name) }
-        guard stopped <= view.metadataServers.standbys(besides: all).count(where: { !names.contains($0.name) }) else {
-            throw CommandFailure(EBUSY, "a rank would have no server: start a standby first")
+        func answer(_ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let names = ids.map { String($0.trimmingPrefix("mds.")) }
+            let all = view.records.fileSystems
+            let stopped = all.flatMap(view.liveRanks).count { names.contains($0.server.name) }
+            guard stopped <= view.metadataServers.standbys(besides: all).count(where: { !names.contains($0.name) })
+            else {
+                throw CommandFailure(EBUSY, "a rank would have no server: start a standby first")
+            }
+            return "should be safe to stop"
         }
-        return CommandResult("should be safe to stop")
     }
 }
 

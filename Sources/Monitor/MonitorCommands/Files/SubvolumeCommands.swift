@@ -13,7 +13,7 @@ enum SubvolumeCommands {
     ]
 
     struct Check: RelayedCommand {
-        static let entry = CommandEntry("fs check", "Look for damage while clients work.", .metadataServer)
+        static let entry = CommandEntry("fs check", "Look for damage while clients work.")
         @Argument(help: FileSystemArgument.help) var volName: String
         @Flag(help: "Correct counts, remove names without a file, and link files without a name into lost+found.")
         var repair = false
@@ -22,21 +22,19 @@ enum SubvolumeCommands {
     }
 
     struct ListClients: RelayedCommand {
-        static let entry = CommandEntry("fs client ls", "Show the clients.", .metadataServer)
+        static let entry = CommandEntry("fs client ls", "Show the clients.")
         @Argument(help: FileSystemArgument.help) var volName: String
     }
 
     struct Evict: RelayedCommand {
         static let entry = CommandEntry(
-            "fs client evict", "End a client's session, and blocklist it. It loses the data that it has not written.",
-            .metadataServer)
+            "fs client evict", "End a client's session, and blocklist it. It loses the data that it has not written.")
         @Argument(help: FileSystemArgument.help) var volName: String
         @Argument(help: "Its number, as `fs client ls` shows it.") var id: String
     }
 
     struct CreateGroup: RelayedCommand {
-        static let entry = CommandEntry(
-            "fs subvolumegroup create", "Create the directory of a group of subvolumes.", .metadataServer)
+        static let entry = CommandEntry("fs subvolumegroup create", "Create the directory of a group of subvolumes.")
         @Argument(help: FileSystemArgument.help) var volName: String
         @Argument(help: ArgumentHelp("The group.", valueName: "group")) var groupName: String
         @OptionGroup var owner: OwnerOptions
@@ -45,15 +43,14 @@ enum SubvolumeCommands {
     }
 
     struct GroupInfo: RelayedCommand {
-        static let entry = CommandEntry(
-            "fs subvolumegroup info", "Show the owner and the usage of a group.", .metadataServer)
+        static let entry = CommandEntry("fs subvolumegroup info", "Show the owner and the usage of a group.")
         @Argument(help: FileSystemArgument.help) var volName: String
         @Argument(help: ArgumentHelp("The group.", valueName: "group")) var groupName: String
     }
 
     struct PinGroup: RelayedCommand {
         static let entry = CommandEntry(
-            "fs subvolumegroup pin", "Confirm that new subvolumes are spread over the active servers.", .metadataServer)
+            "fs subvolumegroup pin", "Confirm that new subvolumes are spread over the active servers.")
         @Argument(help: FileSystemArgument.help) var volName: String
         @Argument(help: ArgumentHelp("The group.", valueName: "group")) var groupName: String
         @Argument(help: "Must be distributed.") var pinType: String
@@ -61,8 +58,7 @@ enum SubvolumeCommands {
     }
 
     struct ResizeGroup: RelayedCommand {
-        static let entry = CommandEntry(
-            "fs subvolumegroup resize", "Change the quota of a group.", .metadataServer)
+        static let entry = CommandEntry("fs subvolumegroup resize", "Change the quota of a group.")
         @Argument(help: FileSystemArgument.help) var volName: String
         @Argument(help: ArgumentHelp("The group.", valueName: "group")) var groupName: String
         @Argument(help: ArgumentHelp("Bytes, a size such as 500G, or inf.", valueName: "size")) var newSize: String
@@ -71,38 +67,37 @@ enum SubvolumeCommands {
 
     struct EvictKey: RelayedCommand {
         static let entry = CommandEntry(
-            "fs subvolume evict", "Evict the clients that have mounted a subvolume with a key.", .metadataServer)
+            "fs subvolume evict", "Evict the clients that have mounted a subvolume with a key.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: SubvolumeKeyCommands.idHelp) var authId: String
         @OptionGroup var group: GroupOption
     }
 
     struct ListGroups: RelayedCommand {
-        static let entry = CommandEntry("fs subvolumegroup ls", "Show the groups.", .metadataServer)
+        static let entry = CommandEntry("fs subvolumegroup ls", "Show the groups.")
         @Argument(help: FileSystemArgument.help) var volName: String
     }
 
     struct GroupExist: RelayedCommand {
-        static let entry = CommandEntry("fs subvolumegroup exist", "Show whether there are groups.", .metadataServer)
+        static let entry = CommandEntry("fs subvolumegroup exist", "Show whether there are groups.")
         @Argument(help: FileSystemArgument.help) var volName: String
     }
 
     struct GroupPath: RelayedCommand {
-        static let entry = CommandEntry("fs subvolumegroup getpath", "Show the path of a group.", .metadataServer)
+        static let entry = CommandEntry("fs subvolumegroup getpath", "Show the path of a group.")
         @Argument(help: FileSystemArgument.help) var volName: String
         @Argument(help: ArgumentHelp("The group.", valueName: "group")) var groupName: String
     }
 
     struct RemoveGroup: RelayedCommand {
-        static let entry = CommandEntry("fs subvolumegroup rm", "Remove an empty group.", .metadataServer)
+        static let entry = CommandEntry("fs subvolumegroup rm", "Remove an empty group.")
         @Argument(help: FileSystemArgument.help) var volName: String
         @Argument(help: ArgumentHelp("The group.", valueName: "group")) var groupName: String
         @Flag(help: "Succeed if it does not exist.") var force = false
     }
 
     struct Create: RelayedCommand {
-        static let entry = CommandEntry(
-            "fs subvolume create", "Create a tree with its own quota and snapshots.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume create", "Create a tree with its own quota and snapshots.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Option(help: "Its quota, in bytes or with a unit such as 500G.") var size: String?
         @OptionGroup var group: GroupOption
@@ -116,20 +111,20 @@ enum SubvolumeCommands {
     }
 
     struct List: RelayedCommand {
-        static let entry = CommandEntry("fs subvolume ls", "Show the subvolumes of a group.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume ls", "Show the subvolumes of a group.")
         @Argument(help: FileSystemArgument.help) var volName: String
         @OptionGroup var group: GroupOption
     }
 
     struct Exist: RelayedCommand {
-        static let entry = CommandEntry("fs subvolume exist", "Show whether a group has subvolumes.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume exist", "Show whether a group has subvolumes.")
         @Argument(help: FileSystemArgument.help) var volName: String
         @OptionGroup var group: GroupOption
     }
 
     struct Pin: RelayedCommand {
         static let entry = CommandEntry(
-            "fs subvolume pin", "Move a subvolume that no client uses to another active server.", .metadataServer)
+            "fs subvolume pin", "Move a subvolume that no client uses to another active server.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: "Must be export.") var pinType: String
         @Argument(help: ArgumentHelp("The rank, as `fs status` shows it.", valueName: "rank")) var pinSetting: String
@@ -137,39 +132,46 @@ enum SubvolumeCommands {
     }
 
     struct Path: RelayedCommand {
-        static let entry = CommandEntry("fs subvolume getpath", "Show the path of a subvolume.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume getpath", "Show the path of a subvolume.")
         @OptionGroup var subvolume: SubvolumeArguments
         @OptionGroup var group: GroupOption
     }
 
     struct Info: RelayedCommand {
-        static let entry = CommandEntry(
-            "fs subvolume info", "Show the quota, usage and state of a subvolume.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume info", "Show the quota, usage and state of a subvolume.")
         @OptionGroup var subvolume: SubvolumeArguments
         @OptionGroup var group: GroupOption
     }
 
     struct Resize: RelayedCommand {
-        static let entry = CommandEntry("fs subvolume resize", "Change the quota of a subvolume.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume resize", "Change the quota of a subvolume.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: ArgumentHelp("Bytes, a size such as 500G, or inf.", valueName: "size")) var newSize: String
         @OptionGroup var group: GroupOption
         @Flag(name: [.long, .customLong("no_shrink")], help: "Refuse a quota below the usage.") var noShrink = false
     }
 
-    struct Remove: RelayedCommand {
-        static let entry = CommandEntry(
-            "fs subvolume rm", "Delete a subvolume with all its files.", .change(SubvolumeKeyCommands.finishRemoval))
+    struct Remove: ClusterCommand, ChangeHandler {
+        typealias Reply = CephReport
+        static let entry = CommandEntry("fs subvolume rm", "Delete a subvolume with all its files.")
         @OptionGroup var subvolume: SubvolumeArguments
         @OptionGroup var group: GroupOption
         @Flag(help: "Succeed if it does not exist.") var force = false
         @Flag(
             name: [.long, .customLong("retain_snapshots")],
             help: "Keep its snapshots, and its space, until they are removed.") var retainSnapshots = false
+
+        /// Ends the grants of a subvolume that a metadata server has removed, because the next one of that name gets the
+        /// same path. With retained snapshots they stay, for a restore in place.
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let removed = try subvolume.fullName(in: group, draft.records)
+            if !retainSnapshots { SubvolumeKeyCommands.revokeGrants(&draft) { $0 == removed } }
+            return CommandResult(CephReport.empty)
+        }
     }
 
     struct SetValue: RelayedCommand {
-        static let entry = CommandEntry("fs subvolume metadata set", "Store a value with a subvolume.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume metadata set", "Store a value with a subvolume.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: ArgumentHelp("The key.", valueName: "key")) var keyName: String
         @Argument(help: "The value.") var value: String
@@ -177,20 +179,20 @@ enum SubvolumeCommands {
     }
 
     struct GetValue: RelayedCommand {
-        static let entry = CommandEntry("fs subvolume metadata get", "Show a value of a subvolume.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume metadata get", "Show a value of a subvolume.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: ArgumentHelp("The key.", valueName: "key")) var keyName: String
         @OptionGroup var group: GroupOption
     }
 
     struct ListValues: RelayedCommand {
-        static let entry = CommandEntry("fs subvolume metadata ls", "Show all values of a subvolume.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume metadata ls", "Show all values of a subvolume.")
         @OptionGroup var subvolume: SubvolumeArguments
         @OptionGroup var group: GroupOption
     }
 
     struct RemoveValue: RelayedCommand {
-        static let entry = CommandEntry("fs subvolume metadata rm", "Remove a value of a subvolume.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume metadata rm", "Remove a value of a subvolume.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: ArgumentHelp("The key.", valueName: "key")) var keyName: String
         @OptionGroup var group: GroupOption
@@ -198,30 +200,27 @@ enum SubvolumeCommands {
     }
 
     struct CreateSnapshot: RelayedCommand {
-        static let entry = CommandEntry(
-            "fs subvolume snapshot create", "Take a snapshot, which appears in .snap.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume snapshot create", "Take a snapshot, which appears in .snap.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
         @OptionGroup var group: GroupOption
     }
 
     struct ListSnapshots: RelayedCommand {
-        static let entry = CommandEntry(
-            "fs subvolume snapshot ls", "Show the snapshots of a subvolume.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume snapshot ls", "Show the snapshots of a subvolume.")
         @OptionGroup var subvolume: SubvolumeArguments
         @OptionGroup var group: GroupOption
     }
 
     struct SnapshotInfo: RelayedCommand {
-        static let entry = CommandEntry(
-            "fs subvolume snapshot info", "Show the time and the clones of a snapshot.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume snapshot info", "Show the time and the clones of a snapshot.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
         @OptionGroup var group: GroupOption
     }
 
     struct RemoveSnapshot: RelayedCommand {
-        static let entry = CommandEntry("fs subvolume snapshot rm", "Remove a snapshot.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume snapshot rm", "Remove a snapshot.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
         @OptionGroup var group: GroupOption
@@ -230,7 +229,7 @@ enum SubvolumeCommands {
 
     struct Clone: RelayedCommand {
         static let entry = CommandEntry(
-            "fs subvolume snapshot clone", "Copy a snapshot into a new subvolume, in the background.", .metadataServer)
+            "fs subvolume snapshot clone", "Copy a snapshot into a new subvolume, in the background.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
         @Argument(help: ArgumentHelp("The new subvolume.", valueName: "clone")) var targetSubName: String
@@ -246,8 +245,7 @@ enum SubvolumeCommands {
     }
 
     struct SetSnapshotValue: RelayedCommand {
-        static let entry = CommandEntry(
-            "fs subvolume snapshot metadata set", "Store a value with a snapshot.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume snapshot metadata set", "Store a value with a snapshot.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
         @Argument(help: ArgumentHelp("The key.", valueName: "key")) var keyName: String
@@ -256,8 +254,7 @@ enum SubvolumeCommands {
     }
 
     struct GetSnapshotValue: RelayedCommand {
-        static let entry = CommandEntry(
-            "fs subvolume snapshot metadata get", "Show a value of a snapshot.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume snapshot metadata get", "Show a value of a snapshot.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
         @Argument(help: ArgumentHelp("The key.", valueName: "key")) var keyName: String
@@ -265,16 +262,14 @@ enum SubvolumeCommands {
     }
 
     struct ListSnapshotValues: RelayedCommand {
-        static let entry = CommandEntry(
-            "fs subvolume snapshot metadata ls", "Show all values of a snapshot.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume snapshot metadata ls", "Show all values of a snapshot.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
         @OptionGroup var group: GroupOption
     }
 
     struct RemoveSnapshotValue: RelayedCommand {
-        static let entry = CommandEntry(
-            "fs subvolume snapshot metadata rm", "Remove a value of a snapshot.", .metadataServer)
+        static let entry = CommandEntry("fs subvolume snapshot metadata rm", "Remove a value of a snapshot.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
         @Argument(help: ArgumentHelp("The key.", valueName: "key")) var keyName: String
@@ -283,39 +278,45 @@ enum SubvolumeCommands {
     }
 
     struct CloneStatus: RelayedCommand {
-        static let entry = CommandEntry("fs clone status", "Show whether a clone is complete.", .metadataServer)
+        static let entry = CommandEntry("fs clone status", "Show whether a clone is complete.")
         @Argument(help: FileSystemArgument.help) var volName: String
         @Argument(help: ArgumentHelp("The clone.", valueName: "clone")) var cloneName: String
         @OptionGroup var group: GroupOption
     }
 
     struct CancelClone: RelayedCommand {
-        static let entry = CommandEntry("fs clone cancel", "Stop copying a clone.", .metadataServer)
+        static let entry = CommandEntry("fs clone cancel", "Stop copying a clone.")
         @Argument(help: FileSystemArgument.help) var volName: String
         @Argument(help: ArgumentHelp("The clone.", valueName: "clone")) var cloneName: String
         @OptionGroup var group: GroupOption
     }
 }
 
-struct SubvolumeArguments: ParsableArguments {
-    @Argument(help: FileSystemArgument.help) var volName: String
+struct SubvolumeArguments: ParsableArguments, CommandArguments {
+    @Argument(help: FileSystemArgument.help) var volName: Name
     @Argument(help: ArgumentHelp("The subvolume.", valueName: "subvolume")) var subName: String
+
+    /// The name under which grants refer to the subvolume.
+    func fullName(in group: GroupOption, _ records: MonitorRecords) throws(CommandFailure) -> Name {
+        let group = group.groupName.flatMap { $0.isEmpty ? nil : $0 } ?? "_nogroup"
+        return Name("\(try records.existingFileSystem(volName).name)/\(group)/\(subName)")
+    }
 }
 
-struct GroupOption: ParsableArguments {
+struct GroupOption: ParsableArguments, CommandArguments {
     @Option(
         name: [.long, .customLong("group_name")], help: ArgumentHelp("The group of the subvolume.", valueName: "group"))
     var groupName: String?
 }
 
-struct DataPoolOption: ParsableArguments {
+struct DataPoolOption: ParsableArguments, CommandArguments {
     @Option(
         name: [.long, .customLong("pool_layout")],
         help: ArgumentHelp("The data pool of the file system.", valueName: "pool"))
     var poolLayout: String?
 }
 
-struct OwnerOptions: ParsableArguments {
+struct OwnerOptions: ParsableArguments, CommandArguments {
     @Option(help: "The owner of the directory.") var uid: String?
     @Option(help: "The group of the directory.") var gid: String?
     @Option(help: "The mode of the directory, in octal. Default: 755.") var mode: String?

@@ -15,10 +15,10 @@ package enum SubvolumeKeyCommands {
 
     private static let monitorCapability = "allow r"
 
-    struct Authorize: RelayedCommand {
+    struct Authorize: ClusterCommand, ChangeHandler {
+        typealias Reply = CephReport
         static let entry = CommandEntry(
-            "fs subvolume authorize", "Give a key access to a subvolume, and show the key. It is created if it is new.",
-            .change(authorize))
+            "fs subvolume authorize", "Give a key access to a subvolume, and show the key. It is created if it is new.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: idHelp) var authId: String
         @OptionGroup var group: GroupOption
@@ -29,85 +29,74 @@ package enum SubvolumeKeyCommands {
             name: [.long, .customLong("allow_existing_id")],
             help: "Also change a key that this command has not created.")
         var allowExistingId = false
+        var input = CommandInput()
         var isSecret: Bool { true }
+
+        /// The input has the path and the pool namespace of the subvolume, from the metadata server.
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            try draft.require(.subvolumeKeys)
+            let (name, location) = (try entity(authId), try input.decode([String].self))
+            let (rights, tenant) = (accessLevel ?? "rw", tenantId)
+            guard rights == "r" || rights == "rw", location.count == 2 else {
+                throw CommandFailure(EINVAL, "'\(Text.short(rights))' is no access level: give r or rw")
+            }
+            let existing = draft.records.entity(name)
+            let new = SubvolumeKey(id: authId, tenant: tenant, isOwned: existing == nil)
+            var key = draft.records.subvolumeKey(name) ?? new
+            var entry =
+                existing
+                ?? Keyring.Entry(
+                    name: name, secret: view.newSecret(for: name), capabilities: ["mon": monitorCapability])
+            // Tenants choose the name, and the reply contains the secret, so refuse unrelated keys. Manila looks for the
+            // text "not allowed".
+            guard key.isOwned && hasOnlyGrants(of: key, entry) || allowExistingId else {
+                throw CommandFailure(
+                    EPERM,
+                    "\(name) exists with other rights, and changing it is not allowed: choose another name, or add --allow-existing-id"
+                )
+            }
+            guard key.tenant == tenant else {
+                throw CommandFailure(
+                    EPERM,
+                    "\(name) is already in use by another tenant, and sharing it is not allowed: choose another name"
+                )
+            }
+            let fileSystem = subvolume.volName, subvolume = try subvolume.fullName(in: group, draft.records)
+            let grant = try PathGrant(rights, at: location[0], namespace: location[1], in: fileSystem)
+            let texts = ["mds": grant.names, "osd": grant.data]
+            removeGrant(subvolume, from: &key, &entry)
+            key.grants.append(.init(subvolume: subvolume, rights: rights, texts: texts))
+            entry.capabilities.merge(texts) { $0.isEmpty ? $1 : "\($0), \($1)" }
+            try Capabilities.validate(entry.capabilities)
+            try draft.createEntity(entry)
+            draft.setSubvolumeKey(name, to: key)
+            let secret = EntityReport(entry).key
+            return CommandResult(CephReport(secret, text: secret))
+        }
     }
 
-    /// The input has the path and the pool namespace of the subvolume, from the metadata server.
-    static func authorize(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        try draft.require(.subvolumeKeys)
-        let (name, location) = (try entity(arguments), try arguments.decodeInput([String].self))
-        let (rights, tenant) = (arguments.optional("access_level") ?? "rw", arguments.optional("tenant_id"))
-        guard rights == "r" || rights == "rw", location.count == 2 else {
-            throw CommandFailure(EINVAL, "'\(Text.short(rights))' is no access level: give r or rw")
-        }
-        let existing = draft.records.entity(name)
-        let new = SubvolumeKey(id: try arguments.required("auth_id"), tenant: tenant, isOwned: existing == nil)
-        var key = draft.records.subvolumeKey(name) ?? new
-        var entry =
-            existing
-            ?? Keyring.Entry(name: name, secret: view.newSecret(for: name), capabilities: ["mon": monitorCapability])
-        // Tenants choose the name, and the reply contains the secret, so refuse unrelated keys. Manila looks for the
-        // text "not allowed".
-        guard key.isOwned && hasOnlyGrants(of: key, entry) || arguments.flag("allow_existing_id") else {
-            throw CommandFailure(
-                EPERM,
-                "\(name) exists with other rights, and changing it is not allowed: choose another name, or add --allow-existing-id"
-            )
-        }
-        guard key.tenant == tenant else {
-            throw CommandFailure(
-                EPERM, "\(name) is already in use by another tenant, and sharing it is not allowed: choose another name"
-            )
-        }
-        let subvolume = try subvolume(arguments, draft.records)
-        let grant = try PathGrant(rights, at: location[0], namespace: location[1], in: try arguments.name("vol_name"))
-        let texts = ["mds": grant.names, "osd": grant.data]
-        removeGrant(subvolume, from: &key, &entry)
-        key.grants.append(.init(subvolume: subvolume, rights: rights, texts: texts))
-        entry.capabilities.merge(texts) { $0.isEmpty ? $1 : "\($0), \($1)" }
-        try CommandArguments.validateCapabilities(entry.capabilities)
-        try draft.createEntity(entry)
-        draft.setSubvolumeKey(name, to: key)
-        let secret = EntityReport(entry).key
-        return CommandResult(CephReport(secret, text: secret))
-    }
-
-    struct Deauthorize: RelayedCommand {
+    struct Deauthorize: ClusterCommand, ChangeHandler {
+        typealias Reply = CephReport
         static let entry = CommandEntry(
-            "fs subvolume deauthorize",
-            "End the access of a key to a subvolume. Mounts keep it until they are evicted.",
-            .change(deauthorize))
+            "fs subvolume deauthorize", "End the access of a key to a subvolume. Mounts keep it until they are evicted."
+        )
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: idHelp) var authId: String
         @OptionGroup var group: GroupOption
-    }
 
-    static func deauthorize(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let (name, subvolume) = (try entity(arguments), try subvolume(arguments, draft.records))
-        let names = draft.records.entity(name)?.capabilities["mds"]
-        guard revokeGrant(subvolume, of: name, &draft) else {
-            // Manila looks for the text "doesn't exist".
-            throw CommandFailure(ENOENT, "a grant of \(name) for this subvolume doesn't exist")
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let (name, subvolume) = (try entity(authId), try subvolume.fullName(in: group, draft.records))
+            let names = draft.records.entity(name)?.capabilities["mds"]
+            guard revokeGrant(subvolume, of: name, &draft) else {
+                // Manila looks for the text "doesn't exist".
+                throw CommandFailure(ENOENT, "a grant of \(name) for this subvolume doesn't exist")
+            }
+            var result = CommandResult(CephReport.empty)
+            if names == draft.records.entity(name)?.capabilities["mds"] {
+                result.message = "the rights of \(name) were changed by hand: check them"
+            }
+            return result
         }
-        var result = CommandResult(CephReport.empty)
-        if names == draft.records.entity(name)?.capabilities["mds"] {
-            result.message = "the rights of \(name) were changed by hand: check them"
-        }
-        return result
-    }
-
-    /// Ends the grants of a subvolume that a metadata server has removed, because the next one of that name gets the same
-    /// path. With retained snapshots they stay, for a restore in place.
-    static func finishRemoval(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let removed = try subvolume(arguments, draft.records)
-        if !arguments.flag("retain_snapshots") { revokeGrants(&draft) { $0 == removed } }
-        return CommandResult(CephReport.empty)
     }
 
     static func revokeGrants(_ draft: inout MapDraft, where isRemoved: (_ subvolume: Name) -> Bool) {
@@ -117,7 +106,7 @@ package enum SubvolumeKeyCommands {
         }
     }
 
-    /// Also removes a key that was created only for its grants, with the last one. False if there is no such grant.
+    /// A key that was created only for its grants is removed with the last one. False if there is no such grant.
     @discardableResult
     private static func revokeGrant(_ subvolume: Name, of name: EntityName, _ draft: inout MapDraft) -> Bool {
         guard var key = draft.records.subvolumeKey(name), var entry = draft.records.entity(name),
@@ -130,38 +119,29 @@ package enum SubvolumeKeyCommands {
         return true
     }
 
-    struct List: RelayedCommand {
+    struct List: ClusterCommand, ChangeHandler {
+        typealias Reply = CephReport
         static let entry = CommandEntry(
-            "fs subvolume authorized_list", "Show the keys that were given access to a subvolume.", .change(list))
+            "fs subvolume authorized_list", "Show the keys that were given access to a subvolume.")
         @OptionGroup var subvolume: SubvolumeArguments
         @OptionGroup var group: GroupOption
-    }
 
-    /// Changes nothing, but is routed like `authorize`, so that a metadata server first checks that the subvolume
-    /// exists.
-    static func list(
-        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandResult {
-        let subvolume = try subvolume(arguments, view.records)
-        let rows = view.records.subvolumeKeys.flatMap { key in
-            key.grants.filter { $0.subvolume == subvolume }.map { JSONFields([(key.id, $0.rights)]) }
+        /// Changes nothing, but is routed like `authorize`, so that a metadata server first checks that the subvolume
+        /// exists.
+        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let subvolume = try subvolume.fullName(in: group, view.records)
+            let rows = view.records.subvolumeKeys.flatMap { key in
+                key.grants.filter { $0.subvolume == subvolume }.map { JSONFields([(key.id, $0.rights)]) }
+            }
+            return CommandResult(CephReport(rows))
         }
-        return CommandResult(CephReport(rows))
     }
 
-    private static func entity(_ arguments: CommandArguments) throws(CommandFailure) -> EntityName {
-        let id = try arguments.required("auth_id")
+    private static func entity(_ id: String) throws(CommandFailure) -> EntityName {
         guard let name = EntityName("client.\(id)") else {
             throw CommandFailure(EINVAL, "'\(Text.short(id))' is no name for a key: give one such as web")
         }
         return name
-    }
-
-    private static func subvolume(_ arguments: CommandArguments, _ records: MonitorRecords) throws(CommandFailure)
-        -> Name
-    {
-        let group = arguments.optional("group_name").flatMap { $0.isEmpty ? nil : $0 } ?? "_nogroup"
-        return Name("\(try arguments.fileSystem(in: records).name)/\(group)/\(try arguments.required("sub_name"))")
     }
 
     private static func hasOnlyGrants(of key: SubvolumeKey, _ entry: Keyring.Entry) -> Bool {

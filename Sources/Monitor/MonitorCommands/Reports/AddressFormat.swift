@@ -8,8 +8,8 @@ struct AddressFormat {
     private let admitsCephClients: Bool
 
     /// The form for the sender of a command.
-    init(_ view: ClusterView, _ arguments: CommandArguments) {
-        isOfCeph = arguments.isOfCeph
+    init(_ view: ClusterView, _ caller: Caller) {
+        isOfCeph = caller.isOfCeph
         admitsCephClients = view.records.admitsCephClients
     }
 

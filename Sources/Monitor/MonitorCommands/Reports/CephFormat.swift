@@ -1,3 +1,5 @@
+import Protocol
+
 /// A command's separate output form for scripts written for Ceph, and the callers that get it.
 struct CephFormat: Sendable {
     /// The callers that get this form.
@@ -14,12 +16,19 @@ struct CephFormat: Sendable {
         case all
     }
 
+    typealias Handler = @Sendable (ClusterView, CommandRequest) throws(CommandFailure) -> CephReport
+
     let readers: Audience
     /// Nil if the command's own function handles both forms.
-    let handler: CommandTable.Read?
+    let handler: Handler?
 
-    init(_ readers: Audience, _ handler: CommandTable.Read? = nil) {
-        (self.readers, self.handler) = (readers, handler)
+    init(_ readers: Audience) { (self.readers, handler) = (readers, nil) }
+
+    init<Arguments: CommandArguments>(
+        _ readers: Audience, _ reply: @escaping @Sendable (ClusterView, Arguments) throws(CommandFailure) -> CephReport
+    ) {
+        self.readers = readers
+        handler = { view, request throws(CommandFailure) in try reply(view, Arguments(request)) }
     }
 
     /// Whether this caller gets this form.

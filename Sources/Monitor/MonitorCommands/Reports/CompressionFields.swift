@@ -21,7 +21,7 @@ extension CompressionFields {
         }
     }
 
-    /// Tables have their columns for compression only if this is true for some row.
+    /// A table shows the compression columns only if this is true for some row.
     var hasCompression: Bool { compression != CompressionUsage() }
 }
 

@@ -92,10 +92,10 @@ package struct Overview: Report, Hashable, Sendable {
         package var available: UInt64
         /// The k of an erasure-coded pool.
         package var dataShards: Int?
-        /// What compression has saved in all copies, and what it has to do; absent for a pool without it.
+        /// The bytes that compression has saved in all copies, and those still pending; absent without compression.
         package var savedBytes: UInt64?
         package var pendingBytes: UInt64?
-        /// These are absent from monitors of earlier releases. A quota of 0 is none.
+        /// These are absent from monitors of earlier releases. A quota of 0 means no limit.
         package var minSize: UInt8?
         package var objects: UInt64?
         package var quotaBytes: UInt64?

@@ -17,7 +17,7 @@ package struct StretchReport: ReadableReport, Hashable, Sendable {
         case up
         case partlyDown = "partly down"
         case recovering
-        /// Also for a room that is cut off.
+        /// A room that is cut off also has this state.
         case down
     }
 

@@ -7,7 +7,7 @@ package struct CommandRisk {
     /// It may give up acknowledged writes.
     package let forfeitsData: Bool
 
-    private static let readers = ClusterCommands.all.filter { !$0.entry.changes }.map { $0.entry.words }
+    private static let readers = ClusterCommands.all.filter { !$0.changes }.map { $0.entry.words }
     private static let harmless = [
         "rbd", "log", "crash", "health", "config-key", "pg", "slow", "tell", "report", "turn", "balancer",
         "osd balance",

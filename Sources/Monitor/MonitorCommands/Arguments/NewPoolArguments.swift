@@ -4,7 +4,7 @@ import ArgumentParser
 /// `[PG [PGP]] erasure [PROFILE [RULE]]`.
 struct NewPoolArguments {
     /// The number of placement groups; nil when it is not given.
-    private(set) var groupCount: UInt32?
+    private(set) var groupCount: NumberArgument<UInt32>?
     /// The CRUSH rule's name.
     private(set) var rule: String?
     /// `replicated` or `erasure`; nil when it is not given.
@@ -16,7 +16,7 @@ struct NewPoolArguments {
         var rest = arguments[...]
         if let count = try Self.takeLeadingNumber(&rest) {
             // `ceph` treats 0 as the default PG count.
-            groupCount = count == 0 ? nil : count
+            groupCount = count == 0 ? nil : NumberArgument(count)
             // A new pool has no data yet that a different pgp_num could keep together.
             if let placed = try Self.takeLeadingNumber(&rest), placed != count {
                 throw ValidationError("pgp_num is \(placed) and pg_num \(count): they must be equal for a new pool")
@@ -32,7 +32,7 @@ struct NewPoolArguments {
     }
 
     /// Adds the values of options. Refuses a value that was already given as a positional argument.
-    mutating func addOptions(groupCount: UInt32?, rule: String?) throws(ValidationError) {
+    mutating func addOptions(groupCount: NumberArgument<UInt32>?, rule: String?) throws(ValidationError) {
         if let groupCount {
             guard self.groupCount == nil else { throw ValidationError("pg_num is given twice") }
             self.groupCount = groupCount
