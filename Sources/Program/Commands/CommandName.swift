@@ -4,11 +4,15 @@ import Glibc
 /// The name of a command, with its subcommands. This finds the command among the arguments before its options are
 /// parsed.
 package struct CommandName {
+    package enum OptionKind: String { case flag, option }
+
     /// The command's name, followed by its aliases. The root has no name if the program was invoked under the name of a
     /// command.
     package var names: [String]
     /// The subcommands. They are computed lazily, because the whole tree is large.
     package var below: () -> [CommandName]
+    /// The command's own options, by each of their names. They are computed lazily, too.
+    package var options: () -> [String: OptionKind] = { [:] }
     /// True if the command also accepts arbitrary words.
     package var takesPositionals = false
     /// True for `pg`: the PG id may come before the action, as with `ceph`.
@@ -44,8 +48,8 @@ package struct CommandName {
                 return ["help"] + words + rest
             } else if argument.hasPrefix("-") {
                 options.append(argument)
-                if !Self.switches.contains(argument), !argument.contains("="), let value = rest.popFirst() {
-                    options.append(value)
+                if !argument.contains("="), !rest.isEmpty, command.isSwitch(argument, before: rest) != true {
+                    options.append(rest.removeFirst())
                 }
             } else if command.takesPositionals {
                 return words + options + [argument] + rest
@@ -58,24 +62,16 @@ package struct CommandName {
         return words + options + group + rest
     }
 
-    /// Options without a value. All others consume the next word if they come before a command.
-    static let switches: Set<String> = [
-        "--all", "--bulk", "--without-check", "--by-blocks", "--show-shadow",
-        "--yes-i-really-really-mean-it-not-faking", "--allow-remote",
-        "--allow-shrink", "--descendants", "--dry-run", "--exact", "--exclusive",
-        "--experimental-dump-help", "--flatten", "--force", "--help", "--ignore-quiesce-error", "--image-shared",
-        "--long", "--merge-snapshots", "--new-format", "--no-cleanup", "--no-mon", "--no-progress", "--only-exports",
-        "--prepare", "--pretty-format", "--quick", "--quiesce", "--read-only", "--recursive", "--setup", "--shared",
-        "--include-all", "--show-cookie", "--skip-quiesce", "--sticky", "--undo",
-        "--full", "--no-read-only", "--remove", "--skip-damaged", "--verbose",
-        "--encrypt", "--no-encrypt", "--services", "--start-services", "--wipe",
-        "--namespace-isolated", "--namespace_isolated", "--no-mds", "--no-shrink", "--no_shrink", "--repair",
-        "--data-objects", "--retain-snapshots", "--retain_snapshots",
-        "--thick-provision", "--tls-verify-peer", "--version", "--wait", "--wait-for-space", "--off",
-        "--whole-object", "--yes-i-really-mean-it", "--allow-existing-id", "--allow_existing_id", "--inherit-policies",
-        "--no-snapshots", "--generate", "--replace",
-        "--yes-i-really-really-mean-it", "-R", "-a", "-h", "-l",
-    ]
+    /// Whether an option before the command takes no value. The first command that declares the option decides. Reading
+    /// a command's options is slow, so the commands whose names follow are asked first. Nil if no command declares it.
+    private func isSwitch(_ option: String, before rest: ArraySlice<String>) -> Bool? {
+        if let declared = options()[option] { return declared == .flag }
+        func position(_ command: CommandName) -> Int { rest.firstIndex(where: command.names.contains) ?? .max }
+        for choice in below().sorted(by: { position($0) < position($1) }) {
+            if let found = choice.isSwitch(option, before: rest) { return found }
+        }
+        return nil
+    }
 
     /// Commands that must not be suggested after a typing error.
     private static let destructiveCommands: Set<String> = [

@@ -40,6 +40,7 @@ extension CommandName {
     package init(_ command: any ParsableCommand.Type) {
         let configuration = command.configuration
         self.init([command._commandName] + configuration.aliases) { configuration.subcommands.map { Self($0) } }
+        options = { DeclaredOptions.of(command) }
         takesPositionals = command == LogCommand.self || ImageCommandTree.takesPositionals(command)
         takesGroupFirst = command == PlacementGroupCommand.self
     }

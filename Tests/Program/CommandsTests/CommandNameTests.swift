@@ -9,9 +9,10 @@ import Testing
             CommandName(["up"]), CommandName(["status", "-s"]), CommandName(["health"]),
             CommandName(["rbd"]) {
                 [
-                    CommandName(["create"]), CommandName(["ls", "list"]), CommandName(["rm", "remove"]),
+                    Self.command("create", flag: "--thick-provision"), CommandName(["ls", "list"]),
+                    CommandName(["rm", "remove"]),
                     CommandName(["snap", "snapshot"]) {
-                        [CommandName(["create", "add"]), CommandName(["ls", "list"])]
+                        [CommandName(["create", "add"]), Self.command("ls", "list", flag: "--pretty-format")]
                     },
                     CommandName(["trash"]) {
                         [
@@ -23,12 +24,19 @@ import Testing
             },
             CommandName(["osd"]) {
                 [
-                    CommandName(["run"]), CommandName(["tree"]), CommandName(["df"]), CommandName(["purge"]),
+                    CommandName(["run"]), CommandName(["tree"]), CommandName(["df"]),
+                    Self.command("purge", flag: "--yes-i-really-mean-it"),
                     CommandName(["pool"]) { [CommandName(["create"]), CommandName(["ls"])] },
                 ]
             },
             Self.log, Self.pg,
         ]
+    }
+
+    private static func command(_ names: String..., flag: String) -> CommandName {
+        var command = CommandName(names)
+        command.options = { [flag: .flag] }
+        return command
     }
 
     private static var pg: CommandName {
@@ -83,6 +91,22 @@ import Testing
     ]) func unknownCommandSuggestsNearest(typed: String, status: Int32, line: String) {
         let error = #expect(throws: CommandError.self) { try root.ordered(words(typed)) }
         #expect(error?.errno == status && error?.description.contains(line) == true, "\(error?.description ?? "")")
+    }
+
+    /// `--shared` and `-t` are flags of other commands, and `--force` is hidden.
+    @Test(arguments: [
+        ("rbd --no-progress -p ls export a", "rbd export --no-progress -p ls a"),
+        ("rbd -l ls", "rbd ls -l"), ("osd --force purge 1", "osd purge --force 1"),
+        ("--no_shrink fs subvolume resize f s 1", "fs subvolume resize --no_shrink f s 1"),
+        ("-t nbd rbd device list", "rbd device list -t nbd"), ("--test crushtool", "crushtool --test"),
+        ("rbd --shared tag lock add a L", "rbd lock add --shared tag a L"), ("--help osd tree", "osd tree --help"),
+    ]) func declarationDecidesWhetherOptionTakesValue(typed: String, ordered: String) throws {
+        let real = CommandName(["nacre"]) {
+            CommandTree.commandGroups.map(CommandName.init) + [
+                CommandName(["osd"]) { CommandTree.osd.map(CommandName.init) }
+            ]
+        }
+        #expect(try real.ordered(words(typed)) == words(ordered))
     }
 
     /// A script with a quoting mistake can pass such a word.
