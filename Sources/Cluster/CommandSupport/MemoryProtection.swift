@@ -5,7 +5,7 @@ import Glibc
 /// those disks, so it must not evict this process's code, make it wait for those writes, or kill it.
 package enum MemoryProtection {
     private static let scoreFile = "/proc/self/oom_score_adj"
-    /// One less would make the kernel panic if this process itself used up the memory.
+    /// With a score one lower, the kernel would panic if this process itself used up the memory.
     private static let score = "-999"
     /// PF_MEMALLOC_NOIO in the flags of `/proc/PID/stat`. The call that asks for it needs a capability.
     private static let flusherFlag: UInt64 = 0x80000

@@ -104,7 +104,7 @@ package struct ClusterView {
     package var allStates: [PGState] { pgStates.all }
 }
 
-/// A view that another thread may read. It has only values, and no way to call the monitor's process.
+/// A view that another thread may read. It holds only values, and cannot call the monitor's process.
 package struct DetachedView: @unchecked Sendable {
     package private(set) var view: ClusterView
 

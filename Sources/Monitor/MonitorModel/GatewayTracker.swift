@@ -62,7 +62,7 @@ package struct GatewayTracker {
     package mutating func lost(_ session: SessionID) {
         guard let name = namesBySession[session], let one = seen[name], one.isConnected else { return }
         seen[name]?.isConnected = false
-        // A stalled gateway loses its session long after its last report, and must not get its grace again.
+        // A stalled gateway loses its session long after its last report. That must not restart its grace period.
         if now - one.lastHeard <= Self.longestPeriodMilliseconds { seen[name]?.lastHeard = now }
     }
 

@@ -29,7 +29,7 @@ package struct PoolSavings {
             let all = max(bytes, usage.plainBytes)
             plain += Double(all)
             saved += Double(usage.plainBytes) - Double(usage.storedBytes)
-            // An OSD that does not know the setting yet, or all the objects, is not done.
+            // An OSD is not done while it lacks the new setting or some objects.
             guard isOn, byOSD[osd]?.isListing != false else { continue }
             usage.pendingBytes = max(usage.pendingBytes, all - usage.plainBytes, 1)
             byOSD[osd] = usage
@@ -46,13 +46,13 @@ package struct PoolSavings {
 
     package var total: CompressionUsage { byOSD.values.sum }
 
-    /// The space that so many plain bytes take on average. Copies on OSDs that are down count like the others.
+    /// The average space for this many plain bytes. Copies on OSDs that are down count like the others.
     package func spaceUsed(by bytes: UInt64) -> UInt64 {
         let change = UInt64(min((Double(bytes) * abs(savedShare)).rounded(), 0x1p62))
         return savedShare < 0 ? bytes &+ change : bytes - min(bytes, change)
     }
 
-    /// The space that a new copy of so many plain bytes will take. While compression is off, it is stored plain.
+    /// The space for a new copy of this many plain bytes. While compression is off, it is stored plain.
     func spaceNeeded(toCopy bytes: UInt64) -> UInt64 { isOn ? min(bytes, spaceUsed(by: bytes)) : bytes }
 }
 

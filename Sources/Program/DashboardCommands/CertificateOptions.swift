@@ -69,7 +69,7 @@ struct CertificateOptions: ParsableArguments {
         return DashboardCertificate(chain: chain, privateKey: key, validity: validity)
     }
 
-    /// Keeps the stored certificate if it still serves, because browsers warn of each new one.
+    /// Keeps the stored certificate while it is usable, because browsers warn about each new one.
     func renew(_ stored: DashboardCertificate?, for hosts: [String]) throws -> DashboardCertificate {
         let names = hostname + hosts.filter { Self.isAddress($0) || Self.isHostName($0) }
         guard !generate, let stored, let old = Certificate(pem: stored.chain) else {

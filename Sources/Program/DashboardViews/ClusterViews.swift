@@ -9,7 +9,7 @@ import Wire
 extension Overview {
     /// The monitors' overview, reduced to what the user sees.
     package init(for viewer: Viewer) async throws {
-        // The command has a shorter timeout, whose error says more.
+        // Outlast the command's timeout, whose error is clearer.
         self = try await viewer.read("the overview", timeout: .seconds(30)) { () -> Overview in
             try await viewer.monitors.report("overview")
         }.get()
@@ -62,7 +62,7 @@ package struct OSDView: Report, Sendable {
         }
         (host, osd) = found
         maintenance = [found.host, name].contains(where: overview.isInMaintenance)
-        // The checks of PGs repeat one cause for each PG.
+        // The health checks on PGs repeat the same cause for each PG.
         let checks = overview.health.checks.filter { !$0.key.hasPrefix("PG_") }.sorted { $0.key < $1.key }
         problems = checks.flatMap(\.value.detail).map(\.message).filter { line in
             line.ranges(of: name).contains { line[$0.upperBound...].first?.isNumber != true }
@@ -131,7 +131,7 @@ extension FileSystemOverview {
         let visibility = try await viewer.visibility()
         guard visibility.isRestricted else { return }
         fileSystems.removeAll { !$0.pools.contains(where: visibility.includes(pool:)) }
-        // Waits name the paths of other clients.
+        // The descriptions of blocked clients name other clients' paths.
         for index in fileSystems.indices {
             for rank in fileSystems[index].ranks.indices { fileSystems[index].ranks[rank].waits = [] }
         }

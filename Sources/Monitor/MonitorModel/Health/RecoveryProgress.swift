@@ -3,7 +3,7 @@ import Protocol
 import Wire
 
 extension PGStatistics.Counts {
-    /// The number of which the degraded copies are a share. `copies` alone leaves out removed objects, and those that the
+    /// The denominator of the share of degraded copies. `copies` alone leaves out removed objects, and those that the
     /// primary lacks.
     package var recoveryTotal: UInt64 { max(copies, degraded) }
 }

@@ -37,7 +37,7 @@ package struct StretchHealth {
         guard view.map.flags.contains(.stretched) else { return }
         let health = StretchHealth(view)
         health?.checkCopies(add)
-        // A disk that moves to another machine needs no command, so nothing has refused it.
+        // Moving a disk to another machine takes no command, so no check could refuse it.
         let problems = health?.layoutProblems ?? ["the OSDs are not in exactly two rooms: move them back"]
         add("STRETCH_LAYOUT", .warning, "the loss of one site may stop the cluster", problems.count, problems)
     }

@@ -8,7 +8,7 @@ package struct DashboardCertificate: Report, Hashable, Sendable {
     package var privateKey: String
     /// In seconds since 1970.
     package var expires: UInt64
-    /// From when health asks for a new certificate.
+    /// The time from which health asks for a new certificate.
     package var renewal: UInt64
 
     package init(chain: String, privateKey: String, expires: UInt64, renewal: UInt64) {

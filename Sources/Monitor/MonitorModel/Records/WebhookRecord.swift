@@ -20,7 +20,7 @@ package struct WebhookRecord: Report, Hashable, Sendable {
     }
 
     package static let key = Bytes("webhook")
-    /// Health warns after so many failures in a row. Further ones are not stored.
+    /// Health warns after this many failures in a row. Further ones are not stored.
     package static let failureLimit = 3
     package static let healthCheck = "WEBHOOK_FAILING"
 

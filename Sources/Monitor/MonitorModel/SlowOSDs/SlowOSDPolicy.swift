@@ -90,7 +90,7 @@ package struct SlowOSDPolicy {
 
     /// Adds the decisions to the next epoch. Returns the lines for the cluster log.
     package func apply(to draft: inout MapDraft) -> [(text: String, level: LogLine.Level)] {
-        // The checks of safety have not seen the other changes of this epoch.
+        // The safety checks have not seen the other changes of this epoch.
         let isOutdated =
             draft.increment.mayMoveGroups(after: view.map) || draft.map.flags != view.map.flags
             || draft.records.maintenanceLock != view.records.maintenanceLock

@@ -142,7 +142,7 @@ package struct StretchLayout {
         return bytes
     }
 
-    /// The rooms that cannot hold so many copies of all data.
+    /// The rooms that cannot hold this many copies of all data.
     package func missingSpace(for copies: UInt8, in rooms: [Rooms.Room], _ view: ClusterView) -> [Problem] {
         let bytes = bytesByRoot(view)
         return rules.flatMap { rule, _ in

@@ -36,7 +36,7 @@ struct CSICommand: AsyncParsableCommand {
             commandName: "node", abstract: "Run the service that maps and mounts volumes on this host.",
             discussion: discussion)
 
-        /// The limit of CSI.
+        /// CSI allows no more.
         private static let idBytes = 256
 
         @Option(

@@ -57,7 +57,7 @@ package final class SchemaProbe {
 
         func contains(_ key: Key) -> Bool { true }
 
-        /// Only an optional field is asked this.
+        /// The decoder calls this only for an optional field.
         func decodeNil(forKey key: Key) -> Bool {
             owner.optional.insert(name(of: key))
             return false

@@ -20,7 +20,7 @@ extension Change {
         Change(
             "image/trash", "Move an image to the trash", "It can be restored until it is removed from there.",
             command: "rbd trash mv {image}", [.image], needs: .write(.image), confirming: .image,
-            loss: { try await Loss.ofTrashing($0.arguments.spec, for: $0.viewer()) }),
+            loss: { try await DeletionWarning.ofTrashing($0.arguments.spec, for: $0.viewer()) }),
         Change(
             "image/remove", "Remove an image", "It does not go to the trash. It may also be incomplete.",
             command: "rbd rm {image}", [.image], needs: .write(.image), confirming: .image,
@@ -34,7 +34,7 @@ extension Change {
             "trash/remove", "Remove an image from the trash", "This cannot be undone.",
             command: "rbd trash rm {pool}/{id}", [.place, .trashID], needs: .write(.place), confirming: .trashID,
             loss: {
-                try await Loss.ofRemoving(
+                try await DeletionWarning.ofRemoving(
                     trashed: $0.arguments.required("id"), in: PoolSpec(parsing: $0.arguments.required("pool")),
                     for: $0.viewer())
             }),
@@ -53,15 +53,16 @@ extension Change {
         Change(
             "snapshot/rollback", "Roll back to a snapshot", "The image gets the content that it had then.",
             command: "rbd snap rollback {image}@{snapshot}", [.image, .snapshot], needs: .write(.image),
-            confirming: .image, loss: { try await Loss.ofRollback(to: $0.arguments.spec, for: $0.viewer()) }),
+            confirming: .image, loss: { try await DeletionWarning.ofRollback(to: $0.arguments.spec, for: $0.viewer()) }),
         Change(
             "snapshot/remove", "Remove a snapshot", "This cannot be undone.",
             command: "rbd snap rm {image}@{snapshot}", [.image, .snapshot], needs: .write(.image),
-            confirming: .snapshot, loss: { try await Loss.ofRemoving(snapshot: $0.arguments.spec, for: $0.viewer()) }),
+            confirming: .snapshot,
+            loss: { try await DeletionWarning.ofRemoving(snapshot: $0.arguments.spec, for: $0.viewer()) }),
         Change(
             "snapshot/purge", "Remove all snapshots", "This cannot be undone.", command: "rbd snap purge {image}",
             [.image], needs: .write(.image), confirming: .image,
-            loss: { try await Loss.ofPurging(snapshotsOf: $0.arguments.spec, for: $0.viewer()) }),
+            loss: { try await DeletionWarning.ofPurging(snapshotsOf: $0.arguments.spec, for: $0.viewer()) }),
     ]
 
     private static let openTarget = Right.command(BackupTargetRecord.fetchCommand, [.read, .execute])
@@ -83,7 +84,7 @@ extension Change {
 
     private static func lossOfCopying(_ call: Call) async throws -> [String] {
         let spec = try call.arguments.spec
-        return try await Loss.ofCopying(
+        return try await DeletionWarning.ofCopying(
             spec, into: call.arguments.place(restored)?.pool ?? spec.pool, for: call.viewer())
     }
 }

@@ -59,7 +59,7 @@ extension Change {
             "At these times, all expired images in the trash are removed for good.",
             command: "rbd trash purge schedule add {interval} {start} \(poolOptions)", [.place, interval, start],
             needs: .write(.place), confirming: .place,
-            loss: { try await Loss.ofPurging($0.arguments.scope.poolSpec, for: $0.viewer()) }),
+            loss: { try await DeletionWarning.ofPurging($0.arguments.scope.poolSpec, for: $0.viewer()) }),
         Change(
             "schedule/trash/remove", "Remove a purge schedule", "The images in the trash stay.",
             command: "rbd trash purge schedule rm {interval} {start} \(poolOptions)", [.place, interval, start],
@@ -67,14 +67,15 @@ extension Change {
     ]
 
     private static func lossOfSnapshots(_ call: Call) async throws -> [String] {
-        try await Loss.ofKeeping(call.arguments.retention, snapshotsOf: call.arguments.scope, for: call.viewer())
+        try await DeletionWarning.ofKeeping(
+            call.arguments.retention, snapshotsOf: call.arguments.scope, for: call.viewer())
     }
 
     private static func lossOfBackups(_ call: Call) async throws -> [String] {
         let arguments = call.arguments
         let ofRemoved =
             arguments[keepRemoved.name].map { ["The backups of a removed image are lost after \($0)."] } ?? []
-        return try await Loss.ofKeeping(
+        return try await DeletionWarning.ofKeeping(
             arguments.retention, backupsOf: arguments.scope, at: arguments.required("target"), for: call.viewer())
             + ofRemoved
     }

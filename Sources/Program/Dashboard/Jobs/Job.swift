@@ -77,7 +77,7 @@ package struct Job: Codable, Sendable {
 package struct Requester: Sendable {
     let user: String
     private let entity: String
-    /// Who may change keys can act as any user.
+    /// A user who may change keys can act as any other.
     private let isAdministrator: Bool
 
     package init(user: String, key: Keyring.Entry) {

@@ -37,7 +37,7 @@ package struct Transcript: Sendable {
         if !line.isEmpty { lines = lines.suffix(Self.lineLimit - 1) + [String(line)] }
     }
 
-    /// Reads the text of a `ProgressLine`, and returns what follows it. Only such a line begins with a capital.
+    /// Reads the text of a `ProgressLine`, and returns what follows it. Only progress lines begin with a capital.
     private mutating func takeProgress(from line: String) -> Substring {
         let status = line.drop { $0 != ":" }.dropFirst(2)
         guard line.first?.isUppercase == true else { return line[...] }

@@ -65,7 +65,7 @@ final class WebConnection: ChannelInboundHandler {
         for (name, value) in response.headers { head.headers.add(name: name, value: value) }
         let body = (request.method == .HEAD ? .empty : response.body).withUnsafeBytes { ByteBuffer(bytes: $0) }
         channel.write(OutboundOut.head(head), promise: nil)
-        // The end admits the next request. It waits for the body, so that unread responses do not pile up.
+        // Ending the response admits the next request. So it waits for the body, and unread responses cannot pile up.
         channel.writeAndFlush(OutboundOut.body(.byteBuffer(body))).whenSuccess {
             guard staysOpen else { return channel.close(promise: nil) }
             channel.writeAndFlush(OutboundOut.end(nil), promise: nil)

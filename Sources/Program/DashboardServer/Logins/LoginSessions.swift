@@ -11,7 +11,7 @@ package struct LoginSessions {
     }
 
     package static let lifetime: Duration = .seconds(8 * 3600)
-    /// One more login ends the user's least recently used session.
+    /// A login beyond this limit ends the user's least recently used session.
     package static let limitPerUser = 32
 
     /// By the token's hash, so that the duration of a lookup reveals nothing about tokens.

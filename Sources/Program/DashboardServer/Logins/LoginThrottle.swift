@@ -45,7 +45,7 @@ package struct LoginThrottle {
 
     package mutating func failed(_ attempt: Attempt, at now: ContinuousClock.Instant) {
         failures = failures.filter { now - $0.value.last < Self.retention }
-        // The lowest counts go first, so that a flood of names clears no wait.
+        // The lowest counts are evicted first, so that a flood of names cannot cancel a wait.
         while failures.count >= capacity, let lowest = failures.min(by: { $0.value < $1.value }) {
             failures[lowest.key] = nil
         }

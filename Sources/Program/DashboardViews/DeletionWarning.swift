@@ -6,7 +6,7 @@ import Viewers
 import Wire
 
 /// Says in a few sentences what a destructive step would lose. If the image cannot be read, a sentence says so.
-package enum Loss {
+package enum DeletionWarning {
     package static func ofTrashing(_ spec: ImageSpec, for viewer: Viewer) async throws -> [String] {
         try await describe("image '\(spec)'", in: spec.place, viewer) { images in
             let info = try await images.info(spec.image), schedule = try await images.purgeSchedules().first

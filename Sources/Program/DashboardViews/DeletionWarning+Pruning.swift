@@ -6,7 +6,7 @@ import Reports
 import Viewers
 import Wire
 
-extension Loss {
+extension DeletionWarning {
     package static func ofKeeping(_ keep: Retention, snapshotsOf scope: ScheduleTarget, for viewer: Viewer) async throws
         -> [String]
     {
