@@ -23,7 +23,17 @@ extension ImageExtent {
     public var isSo: Bool { matches }
 }
 
+extension Image {
+    @available(*, deprecated, renamed: "withPriorWait(limits:gateway:_:)")
+    public func late(byLimits limits: UInt64 = 0, gateway: UInt64 = 0, _ body: () -> Void) {
+        withPriorWait(limits: limits, gateway: gateway, body)
+    }
+}
+
 extension ImageSession {
+    @available(*, deprecated, renamed: "withPriorWait(limits:_:)")
+    public func late(by nanoseconds: UInt64, _ body: () -> Void) { withPriorWait(limits: nanoseconds, body) }
+
     @available(*, deprecated, renamed: "onChangeNotice")
     public var onNews: (() -> Void)? {
         get { onChangeNotice }

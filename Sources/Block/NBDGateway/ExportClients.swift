@@ -14,6 +14,7 @@ struct ExportClients {
         case handedOver
     }
 
+    /// Each connection is listed once.
     private(set) var all: [ExportClient] = []
     private(set) var departure = Departure.clean
     /// True if a connection was lost after it had sent requests.
@@ -29,6 +30,7 @@ struct ExportClients {
     }
 
     mutating func add(_ client: ExportClient) {
+        assert(!all.contains { $0 === client }, "\(client.name) joins twice")
         all.append(client)
         (departure, hasDroppedClient) = (.clean, false)
     }

@@ -34,7 +34,8 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     private var devices: Set<String> = []
     /// The number of connections that have sent a change.
     private var writers = 0
-    /// True from when the last writer leaves until the image is released, or another writer joins.
+    /// True from when the last writer leaves until the image is released, or another writer joins. It is never true
+    /// while there are writers.
     private var isReleaseDue = false
     /// True if the export accepts only one connection at a time.
     private let isSingleConnection: Bool
@@ -171,7 +172,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     public func read(offset: UInt64, length: Int, reply: PendingReply) {
         guard limits.gate == nil else {
             return limits.throttle(isRead: true, length: UInt64(length), for: reply) { [image] waited in
-                image.late(by: waited) { image.read(offset: offset, length: length, reply: .read(reply)) }
+                image.withPriorWait(limits: waited) { image.read(offset: offset, length: length, reply: .read(reply)) }
             }
         }
         image.read(offset: offset, length: length, reply: .read(reply))
@@ -198,7 +199,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
         }
         limits.throttle(isRead: false, length: bytes, for: reply) { [image, waiting] waited in
             guard reply.isAwaited else { return reply.fail(.inputOutput) }
-            image.late(by: waited) {
+            image.withPriorWait(limits: waited) {
                 waiting?.begin(request, on: offset..<offset + length, reply, submit) ?? submit(.change(reply))
             }
         }
@@ -256,6 +257,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     /// Releases ownership of the image when the last writer leaves, so that remaining readers do not block other hosts.
     /// If no client remains, the image is closed anyway.
     public func writerLeft() {
+        assert(writers > 0 && !isReleaseDue, "more writers leave '\(spec)' than have joined")
         writers -= 1
         isReleaseDue = writers == 0
         if connections.all.count > 1 { releaseIfDue() }

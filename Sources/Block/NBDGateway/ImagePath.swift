@@ -5,11 +5,11 @@ import Wire
 
 /// An image as one NVMe controller uses it. It has a session of its own, which decides when the controller may write
 /// (`PathTakeover`). This type tells the controller of the session's state. Confined to the image's event loop.
-package final class ImagePath: ExportPath, @unchecked Sendable {
+package final class ImagePath: ExportPath, InvariantChecking, @unchecked Sendable {
     /// Readable from any thread.
     package let controllerID: UInt16
-    /// True while the host should send its requests here.
-    private var isChosen: Bool
+    /// True while the host should send its requests here. A preferred path is always optimized.
+    private var isOptimized: Bool
     /// The owner when the path was opened as the preferred one. It stays preferred until the image has another.
     private var ownerWhilePreferred: UInt64??
     package private(set) var size: UInt64
@@ -20,20 +20,28 @@ package final class ImagePath: ExportPath, @unchecked Sendable {
 
     /// Call this on the image's event loop.
     init(_ export: ImageExport, _ link: PathLink, controllerID: UInt16, hostID: UniqueID, isPreferred: Bool) {
-        (isChosen, ownerWhilePreferred) = (isPreferred, isPreferred ? .some(export.image.knownOwner) : nil)
+        (isOptimized, ownerWhilePreferred) = (isPreferred, isPreferred ? .some(export.image.knownOwner) : nil)
         (self.export, self.link, self.controllerID, self.hostID) = (export, link, controllerID, hostID)
         (size, isAttached) = (export.size, export.image.isAttached)
         export.image.onStateChange = { [weak self] in self?.update() }
+        Invariants.register(self)
     }
 
-    package var state: PathState { export.image.isUnfitToServe ? .inaccessible : isChosen ? .optimized : .nonOptimized }
+    package func checkInvariants() {
+        assert(isOptimized || ownerWhilePreferred == nil, "the preferred path is not optimized")
+        link.checkInvariants()
+    }
+
+    package var state: PathState {
+        export.image.isUnfitToServe ? .inaccessible : isOptimized ? .optimized : .nonOptimized
+    }
     /// The name of its image, from any thread.
     package var spec: ImageSpec { export.spec }
 
     package func attach(_ controller: any PathController) {
         // The host reads the state before it confirms, and should then send its other writes here too.
         link.connect(to: controller, on: export.image.loop) { [weak self] in
-            self?.isChosen = true
+            self?.isOptimized = true
             self?.ownerWhilePreferred = nil
         }
         link.onConfirmation = { [weak export] in export?.pathTookOver() }
@@ -56,8 +64,8 @@ package final class ImagePath: ExportPath, @unchecked Sendable {
             link.controller?.sizeDidChange()
         }
         if image.knownOwner != nil, ownerWhilePreferred != image.knownOwner { ownerWhilePreferred = nil }
-        if isChosen, ownerWhilePreferred == nil, !image.isTakingOrOwning {
-            isChosen = false
+        if isOptimized, ownerWhilePreferred == nil, !image.isTakingOrOwning {
+            isOptimized = false
             link.controller?.stateDidChange()
         }
     }

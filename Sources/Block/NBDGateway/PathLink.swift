@@ -13,11 +13,13 @@ final class PathLink: PathHost, @unchecked Sendable {
     var onConfirmation: () -> Void = {}
     /// Set while there is a controller.
     private let loop = Mutex<(any EventLoop)?>(nil)
+    /// The confirmation that the host owes. There is none without a controller.
     private var pending: (answer: EventLoopPromise<Bool>, timer: Scheduled<Void>)?
 
     private static let timeoutSeconds: Int64 = 20
 
     func connect(to controller: any PathController, on loop: any EventLoop, willAsk: @escaping () -> Void) {
+        assert(self.controller == nil, "a path has two controllers")
         (self.controller, self.willAsk) = (controller, willAsk)
         self.loop.withLock { $0 = loop }
     }
@@ -30,6 +32,10 @@ final class PathLink: PathHost, @unchecked Sendable {
     }
 
     var isConnected: Bool { loop.withLock { $0 != nil } }
+
+    func checkInvariants() {
+        assert(isConnected == (controller != nil) && (pending == nil || isConnected), "a takeover waits for no host")
+    }
 
     func confirm() async -> Bool {
         guard let loop = loop.withLock({ $0 }) else { return false }

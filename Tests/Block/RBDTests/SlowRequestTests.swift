@@ -56,7 +56,7 @@ import Wire
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         var times = RequestTimes()
         (times.waited, times.cause, times.disks, times.last) = (3000, .scrub, 800_000, OSDID(4))
-        rig.image.late(byLimits: 50_000_000) { write(rig, 804_000, times) }
+        rig.image.withPriorWait(limits: 50_000_000) { write(rig, 804_000, times) }
         write(rig, 1000)
         let slow = try #require(try reported(rig).first)
         #expect(slow.total == 854_000 && slow.limits == 50_000 && slow.gateway == 0 && slow.network == 1000)

@@ -2,6 +2,7 @@ import CSystemCalls
 import Glibc
 import Messenger
 import Simulation
+import Wire
 
 /// Runs simulated processes in virtual time. Their tasks and threads take turns in an order that the seed decides.
 ///
@@ -26,6 +27,7 @@ package final class Kernel {
         stay_on_processor()
         simulate_system_calls { Kernel.shared.perform($0, SystemCallArguments(values: ($1, $2, $3, $4, $5))) }
         VirtualExecutor.install()
+        Invariants.observer = { Kernel.shared.current?.add($0) }
     }
 
     // MARK: Processes
@@ -80,9 +82,14 @@ package final class Kernel {
         return current
     }
 
-    /// Runs `body` in a process after this time, and after the scheduler's own delay.
+    /// Runs `body` in a process after this time, and after the scheduler's own delay. Then checks its invariants.
     func schedule(in process: SimulatedProcess, after microseconds: UInt64 = 0, _ body: @escaping () -> Void) {
-        network.after(microseconds + 1 + random.next() % 30, on: process) { [self] in enter(process, body) }
+        network.after(microseconds + 1 + random.next() % 30, on: process) { [self] in
+            enter(process) {
+                body()
+                process.checkInvariants()
+            }
+        }
     }
 
     // MARK: Threads

@@ -3,35 +3,33 @@ import RADOS
 import Wire
 
 /// The state that an open image derives from its header: its watch, changes that other clients announce, who may write,
-/// whether the image is held, and whether it was moved. `Change` is an operation that waits.
+/// whether the image is held, and whether it was moved.
 ///
 /// Only this type changes that state. It calls nothing outside: its results determine what the image does next.
-struct HeaderTracker<Change> {
+struct HeaderTracker {
     private(set) var watch = Watch()
     /// True if the last renewal of the watch has failed for lack of rights.
     var isWatchRefused = false
     private(set) var headerReads = HeaderReads()
     private(set) var hold = ImageHold()
-    /// Whether this client may change the image.
+    /// Whether this client may change the image. A blocklisted client has lost it, unless it needs no ownership.
     private(set) var ownership: Ownership {
         didSet { mayChange = isWritable && ownership.mayChange }
     }
     /// Whether a change may start now, computed in advance because every change needs it.
     private(set) var mayChange: Bool
-    /// Set if the session is one of a host's paths.
+    /// Set if the session is one of a host's paths. A path is the owner only while the header names it as the active one.
     private(set) var path: PathTracker?
     /// False for a snapshot.
     private let isWritable: Bool
-    /// The client instance that is known to own the image; nil for none.
+    /// The client instance that is known to own the image; nil for none. It is ours while we are the owner.
     private(set) var knownOwner: UInt64?
     /// False if other clients may change the image, even if it has an owner.
     private(set) var hasExclusiveLock: Bool
-    /// Changes that wait until the image is taken over.
-    private(set) var held: [Change] = []
     /// True while the image is being migrated. Only the holder can then end a hold.
     private(set) var isBeingMoved: Bool
     /// Set once another image has replaced this one.
-    private(set) var handover: Handover<Change>?
+    private(set) var handover: Handover?
     /// The snapshot ids of the images that this one has replaced. In this image, the same ids may mean other snapshots.
     private(set) var formerSnapshots: Set<SnapID> = []
 
@@ -43,6 +41,17 @@ struct HeaderTracker<Change> {
         knownOwner = header.knownOwner
         hasExclusiveLock = header.hasExclusiveLock
         isBeingMoved = header.move != nil
+    }
+
+    /// `outdatedRequests` are the image's requests in flight from earlier generations.
+    func checkInvariants(outdatedRequests: Int) {
+        let state = ownership.state
+        assert(mayChange == (isWritable && ownership.mayChange) && (isWritable || state == .free))
+        assert(!watch.isBlocklisted || state == .lost || state == .free, "a blocklisted session is \(state)")
+        assert(state != .owner || knownOwner == ownership.ownEntry.client, "the header names another owner")
+        assert(state != .owner || path?.isActive != false, "a path owns the image, but is not the active one")
+        assert(headerReads.lastAppliedRead <= headerReads.startedCount)
+        assert(headerReads.outdatedRequests == outdatedRequests, "notifications wait for the wrong requests")
     }
 
     // MARK: The watch
@@ -84,6 +93,7 @@ struct HeaderTracker<Change> {
 
     /// Ends a renewal that found the header at `version`. False if that differs from the version last read.
     mutating func endRenewal(at version: Version?) -> Bool {
+        assert(watch.isRenewing, "a reply to no renewal")
         guard version == watch.seen else { return false }
         watch.isRenewing = false
         watch.lastRenewalTime = watch.renewalStartedAt
@@ -104,6 +114,7 @@ struct HeaderTracker<Change> {
 
     /// Ends a header read. If it failed, the next read must fetch everything, even if the header is unchanged.
     mutating func endReading() {
+        assert(watch.isRenewing, "a reply to no renewal")
         watch.isRenewing = false
         watch.seen = .zero
     }
@@ -163,7 +174,7 @@ struct HeaderTracker<Change> {
         fileprivate var outdatedRequests = 0
         /// The number of header reads started, including one in progress.
         fileprivate(set) var startedCount: UInt64 = 0
-        /// The number of the latest read whose result was applied.
+        /// The number of the latest read whose result was applied. At most `startedCount`.
         fileprivate var lastAppliedRead: UInt64 = 0
         /// Unacknowledged notifications, each with the number of the first header read after it.
         fileprivate var notices: [(number: UInt64, readNumber: UInt64)] = []
@@ -240,7 +251,7 @@ struct HeaderTracker<Change> {
     mutating func applyOwner(in header: ImageHeader) -> Ownership.Change? {
         (knownOwner, hasExclusiveLock) = (header.knownOwner, header.hasExclusiveLock)
         ownership.apply(hasLock: hasExclusiveLock)
-        let owner = path?.isNamed == false ? nil : header.owner(for: ownership.attachment)
+        let owner = path?.isActive == false ? nil : header.owner(for: ownership.attachment)
         let change = ownership.headerWasRead(headerReads.lastAppliedRead, owner)
         guard path?.isAttached == true, change?.isLoss == true else { return change }
         ownership.forgetLoss()
@@ -250,21 +261,6 @@ struct HeaderTracker<Change> {
 
     /// Releases the image. The next change takes it over again.
     mutating func releaseOwnership() { ownership.release() }
-
-    /// Queues a change until the image is taken over.
-    mutating func queueUntilTakeover(_ change: Change) { held.append(change) }
-
-    /// Removes and returns the queued changes, which the caller resumes or fails.
-    mutating func takeQueuedChanges() -> [Change] {
-        defer { held = [] }
-        return held
-    }
-
-    /// Removes and returns queued changes, but not the first: the image must not be closed during its takeover.
-    mutating func takeQueuedChanges(where isAbandoned: (Change) -> Bool) -> [Change] {
-        defer { held = held.prefix(1) + held.dropFirst().filter { !isAbandoned($0) } }
-        return held.dropFirst().filter(isAbandoned)
-    }
 
     // MARK: Paths
 
@@ -284,31 +280,17 @@ struct HeaderTracker<Change> {
     /// Records the snapshot ids of this image, which has been migrated.
     mutating func addFormerSnapshots(_ snapshots: some Sequence<SnapID>) { formerSnapshots.formUnion(snapshots) }
 
-    /// Records that another image has replaced this one and will execute the waiting operations.
-    mutating func handOver(to place: ImagePlace, waiting: [Change]) {
-        handover = Handover(to: place, waiting: waiting + takeQueuedChanges())
+    /// Records that another image replaces this one: the one at `place`, or this one under a new client instance.
+    mutating func beginHandover(to place: ImagePlace?) {
+        assert(handover == nil, "an image is replaced twice")
+        handover = Handover(to: place)
     }
 
     /// True while a blocklisted session is trying to reopen the image as a new client instance.
     var isReopening: Bool { handover.map { $0.to == nil } ?? false }
 
-    /// Records that another client instance will execute the waiting operations.
-    mutating func beginReopening() { handover = Handover(to: nil, waiting: takeQueuedChanges()) }
-
-    /// Records that reopening has failed, and returns the operations that were waiting for it.
-    mutating func cancelReopening() -> [Change] {
-        defer { handover = nil }
-        return takeHandedOver()
-    }
-
-    /// Queues an operation for the new image.
-    mutating func waitForHandover(_ change: Change) { handover?.waiting.append(change) }
-
-    /// Removes and returns the operations queued for the new image.
-    mutating func takeHandedOver() -> [Change] {
-        defer { handover?.waiting = [] }
-        return handover?.waiting ?? []
-    }
+    /// Records that reopening has failed.
+    mutating func cancelReopening() { handover = nil }
 
     /// Records that the new image cannot be used.
     mutating func failHandover(_ errno: Int32) { handover?.errno = errno }
@@ -342,12 +324,10 @@ struct ImageHold {
     }
 }
 
-/// The pending work of an open image that is being replaced.
-struct Handover<Change> {
+/// The state of an open image that is being replaced.
+struct Handover {
     /// The destination of a migration; nil if the same image is opened again, by another client instance.
     let to: ImagePlace?
-    /// Requests that were not started here.
-    fileprivate(set) var waiting: [Change]
-    /// Why the new image cannot be used.
+    /// Why the new image cannot be used; 0 unless that is known.
     fileprivate(set) var errno: Int32 = 0
 }

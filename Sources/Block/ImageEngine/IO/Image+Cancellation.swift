@@ -4,9 +4,7 @@ import Protocol
 extension Image {
     /// Fails the abandoned requests that wait here, and sends no further parts of those that have begun.
     func cancelAbandonedRequests() {
-        for change in tracker.takeQueuedChanges(where: { !$0.reply.isAwaited }) {
-            change.reply.finish(.failed(errno: Errno.inputOutput))
-        }
+        for request in parked.takeAbandoned(.ownership) { request.fail(Errno.inputOutput) }
         for index in dispatchQueue.map(Int.init) where isAbandoned(index) {
             recordFailure(index, Errno.inputOutput)
             requests[index].next = requests[index].lastObject + 1

@@ -44,7 +44,7 @@ extension Image {
             }
             // Apply the hold before resuming the changes that waited for the takeover.
             apply(hold: header.hold, before: before)
-            if hasOtherRole { recheckWaitingWrites() }
+            if hasOtherRole { resumeAfterVote() }
             handleOwnerChange(event)
         } else if applyParent(header) {
             startNewGeneration()

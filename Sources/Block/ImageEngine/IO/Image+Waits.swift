@@ -17,8 +17,8 @@ extension Image {
     var longestWait: ImageWait? {
         let now = objects.now
         let starts: [(UInt64?, ImageWait.Cause)] = [
-            (tracker.held.first?.since, .owner), (permit.changes.first?.since, .vote),
-            (permit.withholdsReplies ? firstWithheldReply : nil, .vote),
+            (parked.first(.ownership)?.since, .owner), (parked.first(.vote)?.since, .vote),
+            (parked.first(.acknowledgement)?.since, .vote),
             (requests.lazy.filter { $0.reply != nil }.map(\.start).min(), .other),
         ]
         return starts.compactMap { start, cause in start.map { ImageWait(nanoseconds: now &- $0, cause: cause) } }

@@ -44,7 +44,8 @@ extension Image {
     /// With `wasDropped`, the image is not reserved for the client.
     package func close(leftAt: UInt64, wasDropped: Bool) {
         precondition(
-            outstanding == 0 && tracker.held.isEmpty, "an image is closed with \(outstanding) operations outstanding")
+            outstanding == 0 && !parked.contains(.ownership),
+            "an image is closed with \(outstanding) operations outstanding")
         if tracker.beginClosing(leftAt: leftAt, wasDropped: wasDropped) { unregisterWatch(isUrgent: true) }
     }
 
@@ -117,7 +118,7 @@ extension Image {
         guard tracker.markRemoved() else { return }
         startNewGeneration()
         failHeldBack(Errno.noEntry)
-        resumeOrFailHeldChanges()
+        resumeAfterTakeover()
         replyToNotices()
         if !tracker.watch.isClosing { objects.imageRemoved() }
     }

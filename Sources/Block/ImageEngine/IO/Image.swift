@@ -36,9 +36,11 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     /// The snapshot scope of every request on data.
     var scope: SnapshotScope
     /// The state derived from the header. Changes need no ownership unless `requireOwnership(as:)` is called.
-    var tracker: HeaderTracker<HeldChange>
-    /// Whether the image's mirror allows changes, and what waits for that.
-    var permit: WritePermit<HeldChange, Reply>
+    var tracker: HeaderTracker
+    /// Whether the image's mirror allows changes.
+    var permit: WritePermit
+    /// The requests that wait for `tracker` or `permit`. They have no slot, and do not count as outstanding.
+    var parked = ParkedRequests<Reply>()
     /// The layers of a clone; nil for an image that shows only its own data.
     let layering: Layering?
     /// The parent overlap of each snapshot.
@@ -50,10 +52,9 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     var lastRefusal: UInt64?
     /// When an OSD last refused the client's key.
     var lastKeyRefusal: UInt64?
-    /// The time at which acknowledgements began to wait for a vote. Valid only while some are waiting.
-    var firstWithheldReply: UInt64 = 0
     var comparisons = Slots<ObjectComparison>()
 
+    /// The requests that have begun, by slot. A slot has a reply unless it is in `free`.
     var requests: ContiguousArray<Request> = []
     private var free: ContiguousArray<Int32> = []
     /// Requests whose parts are not all submitted, in the order of their calls.
@@ -65,7 +66,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     /// The number of discard and write-zeroes parts in flight, and the bytes of zeros that they carry.
     private var clearing = (parts: 0, bytes: 0)
     private var zeros = ZeroBuffer()
-    /// The number of operations in flight.
+    /// The number of operations in flight, each of which has a slot.
     public private(set) var outstanding = 0
     /// The operations since the image was opened.
     public private(set) var statistics = ImageStatistics()
@@ -91,6 +92,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         overlaps = info.header.overlaps
         layering = Self.layering(of: info, at: snapshot)
         if snapshot == nil { apply(hold: info.header.hold) }
+        Invariants.register(self)
     }
 
     /// The client instance that owns the image, as far as it is known; nil for none.
@@ -99,6 +101,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     public var isBeingMoved: Bool { tracker.isBeingMoved }
 
     typealias Kind = ImageRequestKind
+    typealias Parked = ParkedRequest<Reply>
 
     struct Request {
         var reply: Reply?
@@ -128,12 +131,20 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         var isClearing: Bool { kind.isClearing }
         /// True for a query about extents.
         var isMap: Bool { if case .map = kind { true } else { false } }
+
+        /// The request as one that waits to begin again; nil for a free slot.
+        var asParked: Parked? {
+            reply.map {
+                Parked(kind: kind, offset: offset, length: length, reply: $0, beyondEnd: Errno.invalid, since: start)
+            }
+        }
     }
 
     // MARK: Operations
 
-    /// Runs `body`, which starts an operation that has already waited for rate limits or in the gateway.
-    public func late(byLimits limits: UInt64 = 0, gateway: UInt64 = 0, _ body: () -> Void) {
+    /// Runs `body`, which starts an operation that has already waited so many nanoseconds for rate limits, and in the
+    /// gateway.
+    public func withPriorWait(limits: UInt64 = 0, gateway: UInt64 = 0, _ body: () -> Void) {
         priorWait = (limits, gateway)
         body()
         priorWait = (0, 0)
@@ -180,17 +191,15 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     }
 
     func begin(_ kind: Kind, _ offset: UInt64, _ length: UInt64, _ reply: Reply, beyondEnd: Int32) {
-        guard tracker.handover == nil else { return waitForHandover(kind, offset, length, reply, beyondEnd: beyondEnd) }
-        precondition(!tracker.watch.isClosing, "an operation on an image that is being closed")
-        guard !tracker.watch.isRemoved else { return reply.finish(.failed(errno: Errno.noEntry)) }
-        if permit.isChecked || !tracker.mayChange {
-            if permit.isChecked, kind.isChange, deferUntilVote(kind, offset, length, reply, beyondEnd: beyondEnd) {
-                return
-            }
-            if !tracker.mayChange, kind.isChange {
-                return waitForOwnership(kind, offset, length, reply, beyondEnd: beyondEnd)
-            }
-            if kind.isRead, isBehindHeldChange(offset, length) { return waitForEarlierWrites(offset, length, reply) }
+        precondition(
+            !tracker.watch.isClosing || tracker.handover != nil, "an operation on an image that is being closed")
+        if tracker.handover != nil || tracker.watch.isRemoved
+            || (permit.isChecked || !tracker.mayChange) && (kind.isChange || !parked.isEmpty),
+            parkOrFail(
+                Parked(
+                    kind: kind, offset: offset, length: length, reply: reply, beyondEnd: beyondEnd, since: objects.now))
+        {
+            return
         }
         guard offset <= size, length <= size - offset else { return reply.finish(.failed(errno: beyondEnd)) }
         guard length > 0 else { return reply.finish(.done) }
@@ -307,17 +316,14 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     }
 
     /// Removes and returns the queued requests that have not started anything.
-    func takeUnstartedRequests() -> [HeldChange] {
-        var taken: [HeldChange] = []
+    func takeUnstartedRequests() -> [Parked] {
+        var taken: [Parked] = []
         for slot in dispatchQueue {
             let request = requests[Int(slot)]
             guard request.next == request.firstObject, request.partsInFlight == 0, !request.isSubmitting,
-                let reply = request.reply
+                let waiting = request.asParked
             else { continue }
-            taken.append(
-                HeldChange(
-                    kind: request.kind, offset: request.offset, length: request.length, reply: reply,
-                    beyondEnd: Errno.invalid, since: request.start))
+            taken.append(waiting)
             freeSlot(slot)
         }
         dispatchQueue.removeAll { requests[Int($0)].reply == nil }
@@ -330,9 +336,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         let waiting = takeUnstartedRequests()
         guard !waiting.isEmpty else { return }
         startNewGeneration()
-        for request in waiting {
-            tracker.isReopening ? tracker.waitForHandover(request) : request.reply.finish(.failed(errno: errno))
-        }
+        for request in waiting { tracker.isReopening ? parkForHandover([request]) : request.fail(errno) }
         if tracker.isReopening { continueHandover() }
     }
 
@@ -501,9 +505,9 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         freeSlot(slot)
         let wasWide = request.firstObject < request.lastObject && wideChanges.ended(slot)
         if permit.isChecked, request.kind.isChange, request.errno == 0 {
-            acknowledgeIfPermitted(reply)
-        } else if request.errno == Errno.blocklisted, tracker.isReopening {
-            requeueForReopening(request, reply)
+            request.asParked.map(acknowledgeIfPermitted)
+        } else if request.errno == Errno.blocklisted, tracker.isReopening, let refused = request.asParked {
+            parkForHandover([refused])
         } else {
             reply.finish(outcome(of: request))
         }
@@ -540,6 +544,19 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
             parts.append(request.parts[Int(object - request.firstObject)] ?? .empty, paddedTo: wanted)
         }
         return .parts(parts)
+    }
+}
+
+extension Image: InvariantChecking {
+    package func checkInvariants() {
+        let live = requests.filter { $0.reply != nil }
+        assert(outstanding == live.count && outstanding + free.count == requests.count, "\(id) has lost a slot")
+        assert(!isPumping && dispatchQueue.allSatisfy { requests[Int($0)].reply != nil }, "a free slot is queued")
+        assert(!parked.contains(.ownership) || tracker.ownership.isTakingOver, "a request waits for no takeover")
+        assert(!parked.contains(.ownership) || tracker.handover == nil, "a request has missed the handover")
+        assert(!parked.contains(.handover) || tracker.handover?.errno == 0, "a request waits for no handover")
+        assert(!parked.awaitsVote || permit.isChecked || tracker.isReopening, "a request waits for no vote")
+        tracker.checkInvariants(outdatedRequests: live.count { $0.generation != tracker.headerReads.generation })
     }
 }
 

@@ -294,8 +294,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     /// The number of operations in flight.
     public var outstanding: Int { image.outstanding }
 
-    /// See `Image.late`.
-    public func late(by nanoseconds: UInt64, _ body: () -> Void) { image.late(byLimits: nanoseconds, body) }
+    /// See `Image.withPriorWait`.
+    public func withPriorWait(limits: UInt64, _ body: () -> Void) { image.withPriorWait(limits: limits, body) }
 
     /// See `Image.read`.
     public func read(offset: UInt64, length: Int, reply: Reply) {

@@ -7,71 +7,46 @@ extension Image {
     /// The image and the term that `ImageObjects.askVoters` must confirm.
     package var termToConfirm: (image: UniqueID, number: UInt64)? { permit.term }
 
-    /// Queues a change until a vote allows it, or fails it after a refusal. False if the change may continue now.
-    func deferUntilVote(_ kind: Kind, _ offset: UInt64, _ length: UInt64, _ reply: Reply, beyondEnd: Int32) -> Bool {
-        switch permit.verdict(now: objects.now) {
-        case .allowed: return false
-        case .refused: reply.finish(.failed(errno: Errno.readOnly))
-        case .waits:
-            // Changes wait for the takeover first, so that they keep their order.
-            guard tracker.mayChange else { return false }
-            let isFirst = !permit.isAwaited
-            permit.queueChange(
-                HeldChange(
-                    kind: kind, offset: offset, length: length, reply: reply, beyondEnd: beyondEnd, since: objects.now))
-            if isFirst { askVoters() }
-        }
-        return true
+    /// Parks a change. The first one asks for the vote.
+    func waitForVote(_ change: Parked, as reason: ParkedRequests<Reply>.Reason) {
+        let isFirst = !parked.awaitsVote
+        parked.add(change, for: reason)
+        permit.requireVotes()
+        if isFirst { askVoters() }
     }
 
     /// Acknowledges a durable change as soon as this site is known to be the primary.
-    func acknowledgeIfPermitted(_ reply: Reply) {
+    func acknowledgeIfPermitted(_ change: Parked) {
         switch permit.verdict(now: objects.now) {
-        case .allowed: reply.finish(.done)
-        case .refused: reply.finish(.failed(errno: Errno.readOnly))
+        case .allowed: change.reply.finish(.done)
+        case .refused: change.fail(Errno.readOnly)
         case .waits:
-            let isFirst = !permit.isAwaited
-            if !permit.withholdsReplies { firstWithheldReply = objects.now }
-            permit.withhold(reply)
-            if isFirst { askVoters() }
+            // The wait counts from the first acknowledgement that needs this vote.
+            var change = change
+            change.since = parked.first(.acknowledgement)?.since ?? objects.now
+            waitForVote(change, as: .acknowledgement)
         }
     }
 
     /// Handles the answer to `ImageObjects.askVoters`.
     package func voted(_ vote: Vote) {
-        guard permit.applyVote(vote) else { return recheckWaitingWrites() }
-        if vote != .unanswered { recheckWaitingWrites() }
+        if !permit.applyVote(vote) || vote != .unanswered { resumeAfterVote() }
     }
 
-    /// Requests the next vote. Fails the queued changes whose clients have gone, so that the image can be closed.
+    /// Requests the next vote. Fails the parked changes whose clients have gone, so that the image can be closed.
     func renewPermit() {
-        let (changes, replies) = permit.takeWaiting()
         let isOver = tracker.watch.isRemoved || isShutOut
-        var abandoned: [Reply] = []
-        for change in changes {
-            if change.reply.isAwaited, !isOver { permit.queueChange(change) } else { abandoned.append(change.reply) }
-        }
-        for reply in replies {
-            if reply.isAwaited, !isOver { permit.withhold(reply) } else { abandoned.append(reply) }
-        }
+        let abandoned = [.vote, .acknowledgement].flatMap { isOver ? parked.take($0) : parked.takeAbandoned($0) }
         if !isOver { askVoters() }
-        for reply in abandoned { reply.finish(.failed(errno: isShutOut ? Errno.blocklisted : Errno.inputOutput)) }
+        for change in abandoned { change.fail(isShutOut ? Errno.blocklisted : Errno.inputOutput) }
     }
 
-    /// Rechecks all queued changes and withheld acknowledgements against the permit.
-    func recheckWaitingWrites() {
+    /// Checks everything that waits for a vote against the permit again.
+    func resumeAfterVote() {
         guard !tracker.isReopening else { return }
-        let (changes, replies) = permit.takeWaiting()
-        for change in changes {
-            guard change.reply.isAwaited else {
-                change.reply.finish(.failed(errno: Errno.inputOutput))
-                continue
-            }
-            late(gateway: objects.now &- change.since) {
-                begin(change.kind, change.offset, change.length, change.reply, beyondEnd: change.beyondEnd)
-            }
-        }
-        for reply in replies { acknowledgeIfPermitted(reply) }
+        let (changes, durable) = (parked.take(.vote), parked.take(.acknowledgement))
+        resume(changes, failingAbandonedWith: Errno.inputOutput)
+        durable.forEach(acknowledgeIfPermitted)
     }
 
     private func askVoters() {

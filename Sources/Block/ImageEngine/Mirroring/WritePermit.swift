@@ -8,11 +8,11 @@ package enum Vote: Hashable, Sendable {
     case unanswered
 }
 
-/// Decides whether a mirrored image may be written, and queues the writes and acknowledgements that wait for a vote.
+/// Decides whether a mirrored image may be written.
 ///
 /// With a witness, a vote is a lease that lasts `MirrorTimes.leaseSeconds` from the request. Without one, the first
 /// vote is valid until the image's role changes. A state machine without I/O.
-struct WritePermit<Change, Reply> {
+struct WritePermit {
     enum Verdict { case allowed, waits, refused }
 
     private enum State: Equatable {
@@ -37,19 +37,12 @@ struct WritePermit<Change, Reply> {
     private var query: (access: Access, askedAt: UInt64)?
     /// True after the first write. Readers request no votes.
     private var isWanted = false
-    private(set) var changes: [Change] = []
-    private var replies: [Reply] = []
 
     /// `header` is nil for a snapshot. `worker` is the job of the mirror that has opened the image, if any.
     init(_ header: ImageHeader?, worker: UInt64?) {
         self.worker = worker
         if let header { _ = apply(header) }
     }
-
-    /// True while anything waits for a vote.
-    var isAwaited: Bool { !changes.isEmpty || !replies.isEmpty }
-
-    var withholdsReplies: Bool { !replies.isEmpty }
 
     /// The image and the term that a vote is about; nil if none is needed.
     var term: (image: UniqueID, number: UInt64)? {
@@ -88,21 +81,7 @@ struct WritePermit<Change, Reply> {
         }
     }
 
-    mutating func queueChange(_ change: Change) {
-        isWanted = true
-        changes.append(change)
-    }
-
-    mutating func withhold(_ reply: Reply) {
-        isWanted = true
-        replies.append(reply)
-    }
-
-    /// Removes and returns the queued changes and the withheld replies, in order.
-    mutating func takeWaiting() -> (changes: [Change], replies: [Reply]) {
-        defer { (changes, replies) = ([], []) }
-        return (changes, replies)
-    }
+    mutating func requireVotes() { isWanted = true }
 
     /// Starts a vote request. False if none is needed, or one is in flight.
     mutating func beginVoteRequest(now: UInt64) -> Bool {

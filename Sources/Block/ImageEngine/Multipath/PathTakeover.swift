@@ -39,8 +39,9 @@ struct PathTakeover {
     /// True while readers may cache which blocks the clone owns. Only the first takeover has to wait for them.
     private var awaitsReaders = false
     private var phase = Phase.reading
-    /// The keys of the sessions that have seen our claim.
+    /// The keys of the sessions that have seen our claim. Our own is always among them, so we never fence ourselves.
     private var aware: Set<Bytes>
+    /// The other sessions, as they were last listed.
     private var unaware: [Images.OpenHandle] = []
 
     init(_ claimant: Claimant, cookie: UInt64, peers: [String], _ header: ImageHeader) {
@@ -81,13 +82,21 @@ struct PathTakeover {
     }
 
     mutating func listed(_ sessions: [Images.OpenHandle]) -> Step {
+        assert(phase == .notifying || phase == .marking, "sessions are listed before they were notified")
+        assert(aware.contains(ImageNaming.openHandleKey(record.client)))
         (phase, unaware) = (.checking, sessions.filter { !aware.contains($0.key) })
         return readRecords
     }
 
-    mutating func proceed() -> Step { awaitsReaders ? notify() : .askHost }
+    mutating func proceed() -> Step {
+        assert(phase == .checking, "a path skips the reply while \(phase)")
+        return awaitsReaders ? notify() : .askHost
+    }
 
-    func hostAnswered(isConfirmed: Bool) -> Step { .end(isConfirmed ? .taken : .interrupted) }
+    func hostAnswered(isConfirmed: Bool) -> Step {
+        assert(phase == .marking || phase == .checking && !awaitsReaders, "the host was asked while others may write")
+        return .end(isConfirmed ? .taken : .interrupted)
+    }
 
     private var readRecords: Step { .request(OwnershipRecords.readOperations(for: claimant.entry.seat)) }
 

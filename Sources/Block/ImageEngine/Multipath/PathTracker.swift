@@ -13,7 +13,9 @@ package struct PathTracker {
     private(set) var options = ImageAttachment.Options()
     private let attachment: UInt64
     private let client: UInt64
+    /// The client instance of the host's active path, as the header last named it.
     private var activeClient: UInt64?
+    /// No takeover begins before this time. It only grows, until the host has no active path.
     private var backoffEnd: UInt64 = 0
     private var takeoverStart: UInt64 = 0
 
@@ -23,14 +25,14 @@ package struct PathTracker {
     }
 
     /// True if the header names this session as the active path.
-    var isNamed: Bool { activeClient == client }
+    var isActive: Bool { activeClient == client }
 
     mutating func apply(_ header: ImageHeader, now: UInt64) {
         isAttached = header.attachments[attachment]?.isBeingRemoved == false
         options = header.attachments[attachment]?.options ?? options
         guard activeClient != header.activePaths[attachment] else { return }
         activeClient = header.activePaths[attachment]
-        if activeClient == nil { backoffEnd = 0 } else if !isNamed { backOff(for: 0, now: now) }
+        if activeClient == nil { backoffEnd = 0 } else if !isActive { backOff(for: 0, now: now) }
     }
 
     /// Nil if a takeover may begin now. Otherwise, the errno of the change that needs one.

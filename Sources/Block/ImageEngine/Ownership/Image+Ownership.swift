@@ -20,17 +20,6 @@ public enum OwnershipEvent: Hashable, Sendable {
 
 /// How changes of an image wait until they are allowed. The rule itself is `Ownership`.
 extension Image {
-    /// A change that waits for the image to be taken over.
-    struct HeldChange {
-        var kind: Kind
-        var offset: UInt64
-        var length: UInt64
-        var reply: Reply
-        var beyondEnd: Int32
-        /// When the change was requested, on the clock `ImageObjects.now`.
-        var since: UInt64
-    }
-
     /// True while no other client changes the image: from when all clients have acknowledged our takeover until we are
     /// notified of another takeover.
     public var isOnlyWriter: Bool { tracker.ownership.isOnlyWriter && tracker.hasExclusiveLock }
@@ -46,6 +35,7 @@ extension Image {
 
     /// From now on, the first change takes over the image for `ownEntry`. Must be called before any operation.
     package func requireOwnership(as ownEntry: ImageOwner, attachment: UInt64? = nil) {
+        assert(outstanding == 0 && parked.isEmpty, "the rule of ownership changes after an operation")
         guard snapshot == nil else { return }
         var ownership = Ownership(ownEntry, attachment: attachment)
         ownership.apply(hasLock: tracker.hasExclusiveLock)
@@ -63,7 +53,7 @@ extension Image {
     }
 
     /// Changes who may change the image.
-    func changeOwnership<Result>(_ change: (inout HeaderTracker<HeldChange>) -> Result) -> Result {
+    func changeOwnership<Result>(_ change: (inout HeaderTracker) -> Result) -> Result {
         let wasOnlyWriter = isOnlyWriter
         defer {
             // The cached object state is not valid after a change of ownership.
@@ -75,37 +65,20 @@ extension Image {
         return change(&tracker)
     }
 
-    /// True if a read must wait behind a change that has not started.
-    func isBehindHeldChange(_ offset: UInt64, _ length: UInt64) -> Bool {
-        func overlaps(_ held: HeldChange) -> Bool {
-            held.offset < offset &+ length && offset < held.offset &+ held.length
-        }
-        return tracker.held.contains(where: overlaps) || permit.changes.contains(where: overlaps)
-    }
-
-    /// Queues a read behind the changes that wait for a takeover, or for a vote.
-    func waitForEarlierWrites(_ offset: UInt64, _ length: UInt64, _ reply: Reply) {
-        let read = HeldChange(
-            kind: .read, offset: offset, length: length, reply: reply, beyondEnd: Errno.invalid, since: objects.now)
-        tracker.held.isEmpty ? permit.queueChange(read) : tracker.queueUntilTakeover(read)
-    }
-
-    /// Queues a change until this client owns the image. Fails the change if the client is not allowed to take the
-    /// image over.
-    func waitForOwnership(_ kind: Kind, _ offset: UInt64, _ length: UInt64, _ reply: Reply, beyondEnd: Int32) {
-        guard snapshot == nil else { return reply.finish(.failed(errno: Errno.invalid)) }
-        guard offset <= size, length <= size - offset else { return reply.finish(.failed(errno: beyondEnd)) }
-        guard length > 0 else { return reply.finish(.done) }
-        if let errno = tracker.pathRefusal(now: objects.now) { return reply.finish(.failed(errno: errno)) }
+    /// Parks a change until this client owns the image. Fails the change if the client is not allowed to take the image
+    /// over.
+    func waitForOwnership(_ change: Parked) {
+        guard snapshot == nil else { return change.fail(Errno.invalid) }
+        guard change.offset <= size, change.length <= size - change.offset else { return change.fail(change.beyondEnd) }
+        guard change.length > 0 else { return change.reply.finish(.done) }
+        if let errno = tracker.pathRefusal(now: change.since) { return change.fail(errno) }
         switch tracker.requestChange() {
         case .waits(let begins):
-            tracker.queueUntilTakeover(
-                HeldChange(
-                    kind: kind, offset: offset, length: length, reply: reply, beyondEnd: beyondEnd, since: objects.now))
+            parked.add(change, for: .ownership)
             if begins { objects.takeOver() }
         case .fails:
             lastRefusal = objects.now
-            reply.finish(.failed(errno: isShutOut ? Errno.blocklisted : Errno.notPermitted))
+            change.fail(isShutOut ? Errno.blocklisted : Errno.notPermitted)
             // Check the header again. The owner may have closed the image, and closing sends no notification.
             if case .refused = tracker.ownership.state, !tracker.watch.isRenewing { keepWatch() }
         }
@@ -121,44 +94,35 @@ extension Image {
             renew()
         case .refused(let owner):
             tracker.takeoverFailed(owner)
-            failHeld(Errno.notPermitted)
+            failWaitingChanges(Errno.notPermitted)
             objects.ownership(.refused(by: owner))
         case .barred(let owner):
             tracker.takeoverForbidden()
             handleOwnerChange(.lost(to: owner))
         case .superseded:
             tracker.takeoverForbidden()
-            failHeld(Errno.notPermitted)
+            failWaitingChanges(Errno.notPermitted)
         case .failed(Errno.blocklisted): handleBlocklisting()
         case .failed(let errno):
             if errno == Errno.notPermitted { lastKeyRefusal = objects.now }
             if end == .interrupted { tracker.takeoverWasInterrupted(now: objects.now) }
             tracker.takeoverFailed(nil)
-            failHeld(errno)
+            failWaitingChanges(errno)
         }
     }
 
-    /// Resumes or fails the waiting changes, according to the current state.
-    func resumeOrFailHeldChanges() {
-        for change in tracker.takeQueuedChanges() {
-            guard change.reply.isAwaited else {
-                change.reply.finish(.failed(errno: Errno.notPermitted))
-                continue
-            }
-            late(gateway: objects.now &- change.since) {
-                begin(change.kind, change.offset, change.length, change.reply, beyondEnd: change.beyondEnd)
-            }
-        }
-    }
+    /// Begins the requests that have waited for a takeover. They fail if the current state does not allow them.
+    func resumeAfterTakeover() { resume(parked.take(.ownership), failingAbandonedWith: Errno.notPermitted) }
 
-    private func failHeld(_ errno: Int32) {
-        for change in tracker.takeQueuedChanges() {
-            guard change.kind.isChange else {
-                begin(change.kind, change.offset, change.length, change.reply, beyondEnd: change.beyondEnd)
+    /// Fails the changes that wait for a takeover, and begins the reads behind them.
+    private func failWaitingChanges(_ errno: Int32) {
+        for request in parked.take(.ownership) {
+            guard request.kind.isChange else {
+                begin(request.kind, request.offset, request.length, request.reply, beyondEnd: request.beyondEnd)
                 continue
             }
             if errno == Errno.notPermitted || errno == Errno.blocklisted { lastRefusal = objects.now }
-            change.reply.finish(.failed(errno: errno))
+            request.fail(errno)
         }
     }
 
@@ -166,9 +130,9 @@ extension Image {
     func handleOwnerChange(_ event: Ownership.Change?) {
         switch event {
         case nil: break
-        case .isOwn, .switchedPath: resumeOrFailHeldChanges()
+        case .isOwn, .switchedPath: resumeAfterTakeover()
         case .lost(let owner):
-            failHeld(Errno.notPermitted)
+            failWaitingChanges(Errno.notPermitted)
             objects.ownership(.lost(to: owner))
         }
     }
@@ -176,7 +140,7 @@ extension Image {
     /// Handles the blocklisting of this client instance.
     func handleBlocklisting() {
         guard !beginReopening(), changeOwnership({ $0.markBlocklisted() }) else { return }
-        failHeld(Errno.blocklisted)
+        failWaitingChanges(Errno.blocklisted)
         objects.ownership(.shutOut)
     }
 
@@ -184,7 +148,7 @@ extension Image {
     func releaseOwnership(recording handleRecord: OpenHandleRecord) {
         let ownEntry = tracker.ownership.ownEntry
         guard tracker.ownership.state == .owner, !ownEntry.isShared, tracker.handover == nil, !tracker.watch.isClosing,
-            !requests.contains(where: { $0.reply != nil && $0.kind.isChange }), !permit.isAwaited
+            !requests.contains(where: { $0.reply != nil && $0.kind.isChange }), !parked.awaitsVote
         else { return }
         changeOwnership { $0.releaseOwnership() }
         submit(
@@ -206,7 +170,7 @@ extension Image {
         let plain = [.tryWhenFull] + Images.unwatchSteps(cookie: cookie, atSnapshot: snapshot != nil)
         // Another client may be taking the image over right now. If so, it has taken it from a client that is leaving.
         let ownership = tracker.ownership
-        let mayOwn = ownership.mayBeRecordedOwner || tracker.path?.isNamed == true
+        let mayOwn = ownership.mayBeRecordedOwner || tracker.path?.isActive == true
         let first = mayOwn && !ownEntry.isShared ? 0 : ownership.wasRefused ? 1 : 2
         switch max(first, tracker.watch.refusals) {
         case 0:
@@ -232,7 +196,7 @@ extension Image {
 
 extension ImageObjects {
     /// The default traps. Only images that require a takeover need an implementation.
-    public func takeOver() { preconditionFailure("an image that asks nobody is taken over") }
+    public func takeOver() { preconditionFailure("an image that needs no ownership is taken over") }
     /// The default lists nothing, so that every discard is sent.
     public func listObjects(_ listing: UInt64) {}
     /// The default ignores these events.

@@ -17,26 +17,20 @@ extension Image {
         guard mayReopen, tracker.handover == nil, !tracker.watch.isClosing, tracker.ownership.state != .lost else {
             return false
         }
-        tracker.beginReopening()
+        tracker.beginHandover(to: nil)
+        parkForHandover([])
         startNewGeneration()
         continueHandover()
         return true
     }
 
-    /// Keeps a refused request for the next instance.
-    func requeueForReopening(_ request: Request, _ reply: Reply) {
-        tracker.waitForHandover(
-            HeldChange(
-                kind: request.kind, offset: request.offset, length: request.length, reply: reply,
-                beyondEnd: Errno.invalid, since: request.start))
-    }
-
     /// Called when the image cannot be reopened as a new client instance. All operations fail from now on.
     package func failReopening() {
         mayReopen = false
-        let waiting = tracker.cancelReopening()
+        tracker.cancelReopening()
+        let waiting = parked.take(.handover)
         handleBlocklisting()
-        for request in waiting { request.reply.finish(.failed(errno: Errno.blocklisted)) }
+        for request in waiting { request.fail(Errno.blocklisted) }
     }
 }
 

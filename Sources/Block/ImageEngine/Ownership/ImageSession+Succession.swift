@@ -10,14 +10,7 @@ extension ImageSession {
 
     /// The changes that wait or are in flight. Those without data write zeros. Must be called on the loop.
     package var unfinishedChanges: [(reply: Reply, data: Bytes?, length: UInt64, keepsSpace: Bool)] {
-        var all = image.tracker.held + image.permit.changes
-        for request in image.requests {
-            guard let reply = request.reply else { continue }
-            all.append(
-                .init(
-                    kind: request.kind, offset: request.offset, length: request.length, reply: reply, beyondEnd: 0,
-                    since: request.start))
-        }
+        let all = image.parked.all(.ownership) + image.parked.all(.vote) + image.requests.compactMap(\.asParked)
         return all.compactMap { change in
             switch change.kind {
             case .write(let data): return (change.reply, data, change.length, false)

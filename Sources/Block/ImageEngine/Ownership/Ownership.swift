@@ -22,6 +22,15 @@ package struct Ownership {
         case refused(by: ImageOwner)
         /// This client has lost the image.
         case lost
+
+        func mayBecome(_ next: State) -> Bool {
+            switch (self, next) {
+            case (.free, _): false
+            case (_, .lost), (.none, .taking), (.taking, .confirming), (.taking, .refused), (.confirming, .owner): true
+            case (.taking, .none), (.owner, .none), (.refused, .none), (.lost, .none): true
+            default: false
+            }
+        }
     }
 
     /// What happens to a change that is not allowed immediately.
@@ -43,8 +52,9 @@ package struct Ownership {
         var isLoss: Bool { self != .isOwn }
     }
 
+    /// It changes only as `State.mayBecome` allows, unless it is inherited.
     package private(set) var state: State
-    /// The header's entry while the image is ours.
+    /// The header's entry while the image is ours. It does not change from the start of a takeover until the release.
     package private(set) var ownEntry: ImageOwner
     /// Our owner entry if the image has `exclusive-lock`. Without that feature, all clients share the image.
     private let exclusiveEntry: ImageOwner
@@ -65,10 +75,13 @@ package struct Ownership {
     /// True when no other client changes the image.
     package var isOnlyWriter: Bool { isSoleWriter || (state == .owner && !ownEntry.isShared) }
     /// True if the header might record this session as the owner.
-    package var mayBeRecordedOwner: Bool {
+    package var mayBeRecordedOwner: Bool { isTakingOver || state == .owner }
+
+    /// True while changes wait.
+    var isTakingOver: Bool {
         switch state {
-        case .owner, .confirming, .taking: true
-        case .free, .none, .refused, .lost: false
+        case .confirming, .taking: true
+        case .free, .none, .owner, .refused, .lost: false
         }
     }
 
@@ -86,17 +99,17 @@ package struct Ownership {
     }
 
     /// Gives up ownership while the image stays open.
-    package mutating func release() { if state == .owner { state = .none } }
+    package mutating func release() { if state == .owner { become(.none) } }
 
     /// Allows another takeover after a loss. That is safe for a path, because its host has one cache for all paths.
-    mutating func forgetLoss() { if state == .lost { state = .none } }
+    mutating func forgetLoss() { if state == .lost { become(.none) } }
 
     /// Decides what happens to a change that arrives while `mayChange` is false.
     package mutating func requestChange() -> Verdict {
         switch state {
-        case .free, .owner: preconditionFailure("a change that may go on asks")
+        case .free, .owner: preconditionFailure("a change asks for a permission that it has")
         case .none:
-            state = .taking
+            become(.taking)
             return .waits(begins: true)
         case .taking, .confirming: return .waits(begins: false)
         case .refused, .lost: return .fails
@@ -105,32 +118,32 @@ package struct Ownership {
 
     /// The takeover has succeeded. `readNumber` is the next read of the header that has not started yet.
     package mutating func takeoverSucceeded(nextRead readNumber: UInt64) {
-        if state == .taking { state = .confirming(readNumber: readNumber) }
+        if state == .taking { become(.confirming(readNumber: readNumber)) }
     }
 
     /// Handles a failed takeover. If `owner` is set, that client owns the image. Otherwise, an error occurred, and the
     /// next change tries again.
     package mutating func takeoverFailed(_ owner: ImageOwner?) {
-        if state == .taking { state = owner.map { .refused(by: $0) } ?? .none }
+        if state == .taking { become(owner.map { .refused(by: $0) } ?? .none) }
     }
 
     /// Records that the takeover found this client permanently barred from writing.
-    package mutating func takeoverForbidden() { if state == .taking { state = .lost } }
+    package mutating func takeoverForbidden() { if state == .taking { become(.lost) } }
 
     /// Handles header read number `readNumber`, which found `owner`.
     package mutating func headerWasRead(_ readNumber: UInt64, _ owner: ImageOwner?) -> Change? {
         switch state {
         case .free, .none, .taking, .lost: return nil
         case .refused(let other):
-            if owner != other { state = .none }
+            if owner != other { become(.none) }
             return nil
         case .confirming(let first) where readNumber < first: return nil
+        case .owner where owner == ownEntry: return nil
+        case .confirming where owner == ownEntry:
+            become(.owner)
+            return .isOwn
         case .confirming, .owner:
-            if owner == ownEntry {
-                defer { state = .owner }
-                return state == .owner ? nil : .isOwn
-            }
-            state = .lost
+            become(.lost)
             return .lost(to: owner)
         }
     }
@@ -151,5 +164,10 @@ package struct Ownership {
     }
 
     /// This session is blocklisted.
-    package mutating func markBlocklisted() { if state != .free { state = .lost } }
+    package mutating func markBlocklisted() { if state != .free { become(.lost) } }
+
+    private mutating func become(_ next: State) {
+        assert(state.mayBecome(next), "ownership goes from \(state) to \(next)")
+        state = next
+    }
 }

@@ -16,7 +16,7 @@ import Wire
 /// A state machine without I/O: `Step` says what to do next, and the methods take the result.
 package struct Takeover: Sendable {
     package enum Step: Sendable {
-        /// Send a request on the header, then call `handleReply`.
+        /// Send a request on the header, then call `answered`.
         case request([ObjectOperation])
         /// Blocklist these client instances, then call `nextStep`.
         case blocklist([UInt64], seconds: UInt64)
@@ -37,7 +37,8 @@ package struct Takeover: Sendable {
     }
 
     private enum Phase {
-        case looking, asking, waiting, claiming, finding, telling, shuttingOut, forgetting, announcing
+        case reading, requestingRelease, waiting, claiming, listingClients, notifying, blocklisting, removingRecords
+        case announcing
     }
 
     /// How many times another client claimed the image first. Tests use it to confirm that this race occurred.
@@ -48,13 +49,13 @@ package struct Takeover: Sendable {
     private let claimant: Claimant
     private let cookie: UInt64
     private let record: OpenHandleRecord
-    private var phase = Phase.looking
+    private var phase = Phase.reading
     private var blocklistedClients: Set<UInt64> = []
     /// The keys of blocklisted clients whose processes have ended, until the keys are removed from the header.
     private var deadClients: [Bytes] = []
     /// The keys of clients that have acknowledged the takeover.
     private var acknowledgedClients: Set<Bytes> = []
-    /// The keys of live clients that have not replied yet.
+    /// The keys of live clients that have not replied yet. None of them is in `acknowledgedClients`.
     private var awaitedClientKeys: Set<Bytes> = []
     /// The keys of Ceph clients, which reply in their own format. None of them owns the image.
     private var cephClientKeys: Set<Bytes> = []
@@ -81,28 +82,28 @@ package struct Takeover: Sendable {
     package mutating func answered(errno: Int32, _ outputs: [Bytes]) -> Step {
         do throws(WireError) {
             switch phase {
-            case .looking:
+            case .reading:
                 // While our watch is valid, no command can remove the image or roll it back.
                 if errno == Errno.canceled { return .end(.failed(errno: Errno.noEntry)) }
                 return errno == 0 ? try claimIfAllowed(outputs) : .end(.failed(errno: errno))
-            case .asking:
+            case .requestingRelease:
                 guard errno == 0 else { return .end(.failed(errno: errno)) }
                 try request?.handleReply(outputs.first ?? .empty)
-                phase = .looking
+                phase = .reading
                 return begin()
             case .claiming:
                 guard errno != Errno.canceled else {
                     // Another client was faster.
                     lostRaces += 1
-                    phase = .looking
+                    phase = .reading
                     return begin()
                 }
                 return errno == 0 ? findOpenClients() : .end(.failed(errno: errno))
-            case .finding: return errno == 0 ? try notifyOthers(outputs) : .end(.failed(errno: errno))
-            case .telling: return errno == 0 ? try handleNotifyResult(outputs) : .end(.failed(errno: errno))
-            case .forgetting: return errno == 0 ? findOpenClients() : .end(.failed(errno: errno))
+            case .listingClients: return errno == 0 ? try notifyOthers(outputs) : .end(.failed(errno: errno))
+            case .notifying: return errno == 0 ? try handleNotifyResult(outputs) : .end(.failed(errno: errno))
+            case .removingRecords: return errno == 0 ? findOpenClients() : .end(.failed(errno: errno))
             case .announcing: return .end(.taken)
-            case .shuttingOut, .waiting: preconditionFailure("an answer to no request")
+            case .blocklisting, .waiting: preconditionFailure("an answer to no request")
             }
         } catch {
             return .end(.failed(errno: Errno.inputOutput))
@@ -110,15 +111,16 @@ package struct Takeover: Sendable {
     }
 
     package mutating func nextStep() -> Step {
+        assert(phase == .waiting || phase == .blocklisting, "a takeover skips the reply while \(phase)")
         if phase == .waiting {
-            phase = .looking
+            phase = .reading
             return begin()
         }
         guard !deadClients.isEmpty else { return findOpenClients() }
         // Remove the keys of dead clients from the header. The next takeover could not tell that they are dead, and
         // would blocklist them again for much longer.
         defer { deadClients = [] }
-        phase = .forgetting
+        phase = .removingRecords
         return .request([.assertExists, .removeOmap(keys: deadClients)])
     }
 
@@ -163,7 +165,7 @@ package struct Takeover: Sendable {
         defer { request = asked }
         switch asked.next() {
         case .request(let step):
-            phase = .asking
+            phase = .requestingRelease
             return .request([step])
         case .pause(let milliseconds):
             phase = .waiting
@@ -175,13 +177,13 @@ package struct Takeover: Sendable {
     // MARK: Notifying other clients
 
     private mutating func findOpenClients() -> Step {
-        // The predecessor's takeover has ended the writes of all others, so its heir needs no answers.
+        // The predecessor's takeover has ended the writes of all others, so its successor needs no answers.
         guard claimant.predecessor == nil else {
             phase = .announcing
             let time = UInt32(ImageLimits.endedNoticeMilliseconds)
             return .request([.notify(payload: ImageNaming.headerChanged, timeoutMilliseconds: time)])
         }
-        phase = .finding
+        phase = .listingClients
         return .request([
             .listOmap(after: .empty, prefix: ImageNaming.openHandlePrefix, limit: ImageLimits.listing), .listWatchers,
         ])
@@ -199,7 +201,7 @@ package struct Takeover: Sendable {
         }
         var (silent, ended): ([UInt64], [UInt64]) = ([], [])
         if let previousCephOwner, !blocklistedClients.contains(previousCephOwner) { silent.append(previousCephOwner) }
-        var seemEnded = false
+        var hasSuspects = false
         awaitedClientKeys = []
         for entry in entries where entry.key != ImageNaming.openHandleKey(cookie) {
             let handleRecord = try OpenHandleRecord(decoding: entry.value)
@@ -220,7 +222,7 @@ package struct Takeover: Sendable {
             } else if watcher != nil, !hasProbedDeadClients {
                 // The process may be in another container.
                 awaitedClientKeys.insert(entry.key)
-                seemEnded = true
+                hasSuspects = true
             } else if watcher != nil {
                 // This includes clients that only read: until their watches expire, every command that notifies the
                 // watchers would wait for them.
@@ -234,13 +236,14 @@ package struct Takeover: Sendable {
             (ended, ImageLimits.endedExclusionSeconds), (silent, ImageLimits.exclusionSeconds),
         ] where !instances.isEmpty {
             blocklistedClients.formUnion(instances)
-            phase = .shuttingOut
+            phase = .blocklisting
             return .blocklist(instances, seconds: seconds)
         }
+        assert(deadClients.isEmpty && awaitedClientKeys.isDisjoint(with: acknowledgedClients))
         guard !awaitedClientKeys.isEmpty else { return .end(.taken) }
-        phase = .telling
-        if seemEnded { hasProbedDeadClients = true }
-        let time = seemEnded ? ImageLimits.endedNoticeMilliseconds : ImageLimits.noticeMilliseconds
+        phase = .notifying
+        if hasSuspects { hasProbedDeadClients = true }
+        let time = hasSuspects ? ImageLimits.endedNoticeMilliseconds : ImageLimits.noticeMilliseconds
         return .request([.notify(payload: ImageNaming.headerChanged, timeoutMilliseconds: UInt32(time))])
     }
 
@@ -256,7 +259,7 @@ package struct Takeover: Sendable {
         awaitedClientKeys.subtract(acknowledgedClients)
         if awaitedClientKeys.isEmpty { return .end(.taken) }
         guard result.missed.isEmpty else { return findOpenClients() }
-        phase = .shuttingOut
+        phase = .blocklisting
         return .pause(milliseconds: ImageLimits.noticePauseMilliseconds)
     }
 }

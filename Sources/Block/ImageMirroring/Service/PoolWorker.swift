@@ -18,7 +18,7 @@ package final class PoolWorker: Sendable {
         var remote: (site: any MirrorSite, entries: [UniqueID: MirrorDirectory.Entry], time: UInt64)?
         /// When a copy has last received data.
         var lastData: UInt64 = 0
-        var localContact = LocalContact()
+        var localSite = LocalSiteReachability()
         var peerProblem = ""
         var witnessProblem = ""
         /// True while this site must contact the other site before it allows writes.
@@ -188,7 +188,7 @@ package final class PoolWorker: Sendable {
             hasher.combine(link.witness)
             let settings = hasher.finalize(), remote = remote
             let (all, known) = state.withLock { [now] state in
-                state.localContact.recordReply(at: now)
+                state.localSite.recordReply(at: now)
                 (state.link, state.services, state.listingError) = (link, services, nil)
                 return (state.fences.values.flatMap(\.self), state.remote?.entries ?? [:])
             }
@@ -255,7 +255,7 @@ package final class PoolWorker: Sendable {
         var problems = state.enablingProblems.map { ServiceReport.Problem(.mirrorFailed, $0) }
         var (samples, isWaiting): ([ServiceReport.Sample], Bool) = ([], false)
         if let link = state.link, let peer = link.peer {
-            if state.localContact.seconds(after: lastPeerContact) >= MirrorLimits.silenceSeconds {
+            if state.localSite.seconds(after: lastPeerContact) >= MirrorLimits.silenceSeconds {
                 let reason = state.peerProblem.isEmpty ? "" : ": \(state.peerProblem)"
                 problems.append(.init(.mirrorPeerAway, "\(poolName): \(peer.name) does not answer\(reason)"))
                 let hasWitness = link.witness.token != nil

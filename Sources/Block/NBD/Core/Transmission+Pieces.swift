@@ -34,6 +34,7 @@ extension Transmission {
     }
 
     func begin(_ request: SplitRequest) {
+        assert(split == nil && outstanding == 0, "\(connection): a split request does not run alone")
         (split, incoming) = (request, .piece)
         guard !request.isRead else { return }
         let rest = request.piece.offset..<request.whole.offset + request.whole.length

@@ -177,6 +177,7 @@ extension Transmission {
     }
 
     func allocateSlot(_ header: RequestHeader) -> PendingReply {
+        assert(end == nil, "\(connection): a request begins after the end")
         let index: UInt32
         if let last = free.popLast() {
             index = last
@@ -220,6 +221,7 @@ extension Transmission {
     }
 
     func stopAcceptingRequests(_ reason: End) {
+        assert(end == nil, "\(connection) ends twice")
         recent.endDelay(of: connection, begins: false)
         recent.leave()
         (end, incoming, reservedBytes) = (reason, .header, 0)

@@ -64,8 +64,9 @@ package final class Transmission {
     package let connection: ConnectionID
     /// Replies that wait to be sent.
     package var replies: ReplyQueue
+    /// Set once. From then on, no input is kept and no request begins.
     package internal(set) var end: End?
-    /// The number of requests in flight at the export.
+    /// The number of requests in flight at the export, each in a busy slot.
     package internal(set) var outstanding = 0
 
     let negotiated: NegotiatedOptions
@@ -84,6 +85,7 @@ package final class Transmission {
     private var isTurnRequested = false
     /// True while input is being processed: the caller checks the result, so no turn needs to be requested.
     private var isProcessing = false
+    /// True once the connection has closed or was handed over. No reply is queued from then on.
     var isDisconnected = false
     /// True once the client has sent a change.
     var isWriter = false
@@ -94,6 +96,7 @@ package final class Transmission {
     /// bytes than this, which proves that it is alive.
     var replyBytesAtStall: Int?
     var incoming = InputState.header
+    /// The part of a payload that has arrived. Set exactly while `incoming` is `payload`.
     var payload: ByteWriter?
     /// What the budget holds for a payload that is incomplete or delayed.
     var reservedBytes = 0 {
@@ -102,15 +105,18 @@ package final class Transmission {
             budget.release(oldValue)
         }
     }
+    /// While it is set, at most one request is outstanding: its current piece.
     var split: SplitRequest?
     /// Input that is not processed yet: part of a header, or what arrived after the limit was reached.
     var held = ByteBuffer()
     /// What follows `held` of the input that a predecessor has handed over.
     var backlog = ByteChain()
+    /// The sum over the busy slots.
     var heldBytes = 0
     /// Bytes of reply data since the socket last had space: they wait here or in the channel.
     private var unsentBytes = 0
     var slots: ContiguousArray<Slot> = []
+    /// The slots that are not busy.
     var free: ContiguousArray<UInt32> = []
     /// Block status requests that are not fully answered, by slot.
     var statuses: [UInt32: StatusRequest] = [:]
@@ -132,6 +138,7 @@ package final class Transmission {
         replies = ReplyQueue(negotiated.format)
         offer = ExportConstraints(export.description, negotiated)
         isExtended = negotiated.format == .extended
+        Invariants.register(self)
     }
 
     /// Whether the shell should read from the socket.
@@ -285,7 +292,7 @@ package final class Transmission {
         export.writerLeft()
     }
 
-    // MARK: For the other files
+    // MARK: Replies
 
     /// A reply's data stays in memory until the client receives it, so it counts against the byte limits.
     func countUnsentBytes(_ count: Int) {
@@ -300,5 +307,22 @@ package final class Transmission {
         guard !isProcessing, !isTurnRequested else { return }
         isTurnRequested = true
         requestTurn()
+    }
+}
+
+extension Transmission: InvariantChecking {
+    package func checkInvariants() {
+        let busy = slots.filter(\.isBusy)
+        assert(outstanding == busy.count && outstanding + free.count == slots.count, "\(connection) has lost a slot")
+        assert(heldBytes == busy.reduce(0) { $0 + Int($1.heldBytes) }, "\(connection) has miscounted its memory")
+        assert(statuses.keys.allSatisfy { slots[Int($0)].isBusy }, "a block status request has no slot")
+        assert(split == nil || outstanding <= 1, "a split request does not run alone")
+        assert(end == nil || held.readableBytes == 0 && backlog.isEmpty, "input is kept after the end")
+        assert(!isDisconnected || replies.isEmpty, "a reply waits for a closed connection")
+        switch incoming {
+        case .payload(let header): assert(payload != nil && reservedBytes == header.payloadBytes)
+        case .delayed(_, let data): assert(payload == nil && reservedBytes == data.count)
+        case .header, .long, .piece, .skipping: assert(payload == nil && reservedBytes == 0)
+        }
     }
 }

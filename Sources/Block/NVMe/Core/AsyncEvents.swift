@@ -18,8 +18,13 @@ struct AsyncEvents {
     /// The events that the host wants. Others wait until it does.
     var enabled: UInt32 = 0
     private var pending: UInt32 = 0
+    /// The host's request. It waits only while no event is due.
     private var requestSlot: Int?
     private var confirmation: (isSent: Bool, confirmed: () -> Void)?
+
+    private var due: UInt32 { pending & enabled | (confirmation == nil ? 0 : Event.pathChanged.rawValue) }
+
+    func checkInvariants() { assert(requestSlot == nil || due == 0, "an event is not sent to a host that asks") }
 
     mutating func raise(_ event: Event) { pending |= event.rawValue }
 
@@ -34,7 +39,6 @@ struct AsyncEvents {
 
     /// The completion that must be sent now.
     mutating func next() -> (slot: Int, result: UInt64)? {
-        let due = pending & enabled | (confirmation == nil ? 0 : Event.pathChanged.rawValue)
         guard due != 0, let slot = requestSlot.take() else { return nil }
         let event: Event = due & Event.pathChanged.rawValue != 0 ? .pathChanged : .namespaceChanged
         pending &= ~event.rawValue

@@ -21,8 +21,9 @@ package final class NVMeController: CommandSet, PathController {
     private let subsystem: String
     private let environment: any ControllerEnvironment
     private let admin: QueuePair
-    /// Nil for a discovery controller.
+    /// Nil for a discovery controller. It stops serving at a reset, a shutdown or the end.
     private let namespace: Namespace?
+    /// The I/O queues, by id minus one. None is replaced, and all have ended unless the namespace is serving.
     private var queues = [QueuePair?](repeating: nil, count: NVMeLimits.ioQueues)
     private var properties = ControllerProperties()
     private var events = AsyncEvents()
@@ -32,6 +33,7 @@ package final class NVMeController: CommandSet, PathController {
     private var shutdownSeconds = 0
     private var pathChanges = 0
     private var hasNamespaceChanged = false
+    /// True exactly if the admin queue has ended.
     private var isEnded = false
 
     /// Accepts the Connect command of an admin queue. Without an admission, it is a discovery controller.
@@ -45,6 +47,7 @@ package final class NVMeController: CommandSet, PathController {
         namespace = admission.map { Namespace($0, connection: connection) }
         discovery = DiscoveryLog(requiresTLS: isEncrypted)
         admin.accept(request, controller: id, commands: self)
+        Invariants.register(self)
     }
 
     // MARK: Events of the shell
@@ -100,7 +103,10 @@ package final class NVMeController: CommandSet, PathController {
         return true
     }
 
-    package func exportDidClose() { properties.completeShutdown() }
+    package func exportDidClose() {
+        assert(namespace?.isServing == false && namespace?.outstanding == 0, "the export was closed while in use")
+        properties.completeShutdown()
+    }
 
     /// `entries` is nil if they are not available now.
     package func discovered(_ entries: [DiscoveryEntry]?) {
@@ -283,5 +289,20 @@ package final class NVMeController: CommandSet, PathController {
         case .keepAlive: keepAliveMilliseconds = new
         }
         return value(of: feature)
+    }
+}
+
+extension NVMeController: InvariantChecking {
+    package func checkInvariants() {
+        let queues = queues.compactMap(\.self)
+        assert(isEnded == admin.isEnded, "controller \(id) and its admin queue have not ended together")
+        if namespace?.isServing == true {
+            assert(!isEnded && [.new, .ready].contains(properties.state), "a stopped controller serves")
+        } else {
+            assert(queues.allSatisfy(\.isEnded), "a path that has stopped accepts commands")
+        }
+        assert(namespace?.outstanding ?? 0 == queues.reduce(0) { $0 + $1.executingCount }, "a command has no operation")
+        namespace?.checkInvariants()
+        events.checkInvariants()
     }
 }

@@ -26,10 +26,13 @@ final class Namespace {
     let preferredBlocks: Int
     private(set) var isReadOnly: Bool
     private(set) var usage = Usage()
+    /// It only moves forward. Operations begin only while it is `serving`, and all have ended before `left`.
     private var state = State.serving
+    /// Set from `join` until the state is `left`.
     private var client: ExportClient?
     /// As the last `updateAccess` has found it.
     private(set) var isInaccessible = false
+    /// The operations at the export: one for each executing command of the I/O queues.
     private(set) var outstanding = 0
     private var isWriter = false
 
@@ -47,6 +50,7 @@ final class Namespace {
     var isServing: Bool { if case .serving = state { true } else { false } }
 
     func join(as client: ExportClient) {
+        assert(self.client == nil, "a controller joins its export twice")
         self.client = client
         export.joined(by: client)
     }
@@ -68,6 +72,7 @@ final class Namespace {
     }
 
     func willBegin(_ opcode: IOOpcode, bytes: Int) {
+        assert(isServing, "an operation begins after its path has stopped")
         outstanding += 1
         if opcode == .read { (usage.reads, usage.readBytes) = (usage.reads + 1, usage.readBytes + bytes) }
         if opcode == .write { (usage.writes, usage.writtenBytes) = (usage.writes + 1, usage.writtenBytes + bytes) }
@@ -78,6 +83,7 @@ final class Namespace {
 
     /// Returns true if `leave` has waited for this operation.
     func didComplete() -> Bool {
+        assert(outstanding > 0, "more operations end than have begun")
         outstanding -= 1
         return outstanding == 0 && !isServing
     }
@@ -95,5 +101,9 @@ final class Namespace {
         state = .left
         if let client = client.take() { export.left(by: client) }
         return true
+    }
+
+    func checkInvariants() {
+        if case .left = state { assert(outstanding == 0 && client == nil, "the export was closed while in use") }
     }
 }

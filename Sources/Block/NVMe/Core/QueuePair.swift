@@ -26,23 +26,27 @@ package final class QueuePair {
 
     /// Must schedule a call of `resume`. Called when there is output or an end outside `receive` and `resume`.
     package var requestTurn: () -> Void = {}
-    /// After the remaining output, the connection must be closed.
+    /// After the remaining output, the connection must be closed. An ended queue keeps only executing commands.
     package private(set) var isEnded = false
     /// How the host has broken the protocol.
     package private(set) var violation: String?
 
     private let budget: ByteBudget
+    /// Set from an accepted Connect command until the end.
     private var commands: (any CommandSet)?
     private var id: UInt16 = 0
     private var entries = NVMeLimits.queueEntries
     private var head = 0
     private var hasFlowControl = true
+    /// True while a Connect command waits for its answer. There are no `commands` meanwhile.
     private var isConnecting = false
     private var newRequest: ConnectRequest?
 
     private var reader = PDUReader()
     private var output = PDUWriter()
+    /// Until the end, each slot is exactly one of: free, receiving its capsule, waiting, requested, or executing.
     private var slots: ContiguousArray<Slot> = []
+    /// These slots hold no memory.
     private var free: ContiguousArray<Int> = []
     /// The commands that wait for capacity, with the data of their capsules. Nil stands for damaged data.
     private var waiting = CircularBuffer<(slot: Int, capsule: Bytes?)>(initialCapacity: 0)
@@ -50,7 +54,7 @@ package final class QueuePair {
     private var requested: [IncomingData] = []
     /// Where the next byte belongs, if not to a header.
     private var incoming: IncomingData?
-    /// The data of the I/O commands that have begun.
+    /// The data of the I/O commands that have begun: the sum over the slots that are not free.
     private var activeBytes = 0
     /// The data of replies since the socket last had space.
     private var unsentBytes = 0
@@ -59,7 +63,10 @@ package final class QueuePair {
 
     private static let zeroes = Bytes(repeating: 0, count: NVMeLimits.transferBytes)
 
-    package init(budget: ByteBudget) { self.budget = budget }
+    package init(budget: ByteBudget) {
+        self.budget = budget
+        Invariants.register(self)
+    }
 
     // MARK: Events of the connection
 
@@ -125,6 +132,7 @@ package final class QueuePair {
     package func takeConnectRequest() -> ConnectRequest? { isConnecting ? newRequest.take() : nil }
 
     func accept(_ request: ConnectRequest, controller: UInt16, commands: any CommandSet) {
+        assert(isConnecting && self.commands == nil, "a queue is accepted that has not asked for it")
         (id, entries, hasFlowControl, head) = (request.queueID, request.entries, request.hasFlowControl, 1)
         isConnecting = false
         complete(request.slot, result: UInt64(controller))
@@ -132,6 +140,7 @@ package final class QueuePair {
     }
 
     func refuse(_ slot: Int, _ refusal: ConnectRefusal) {
+        assert(isConnecting, "a queue is refused that has not asked")
         isConnecting = false
         complete(slot, refusal.status, result: refusal.parameter?.rawValue ?? 0)
     }
@@ -218,6 +227,7 @@ package final class QueuePair {
     }
 
     private func execute(_ slot: Int, _ data: Bytes) {
+        assert(!isEnded && !slots[slot].isExecuting, "a command is executed twice, or after the end")
         let command = slots[slot].command
         slots[slot].isExecuting = true
         guard let commands else { return connect(command, data, slot: slot) }
@@ -293,5 +303,22 @@ package final class QueuePair {
         guard !isTurnDue else { return }
         isTurnDue = true
         requestTurn()
+    }
+}
+
+extension QueuePair: InvariantChecking {
+    var executingCount: Int { slots.count(where: \.isExecuting) }
+
+    package func checkInvariants() {
+        assert(!isConnecting || commands == nil, "a connected queue connects again")
+        assert(free.allSatisfy { !slots[$0].isExecuting && slots[$0].heldBytes == 0 }, "a free slot is in use")
+        assert(free.reduce(activeBytes) { $0 + slots[$1].activeBytes } == slots.reduce(0) { $0 + $1.activeBytes })
+        let capsules = incoming == nil || requested.contains { $0 === incoming } ? 0 : 1
+        let unstarted = capsules + waiting.count + requested.count
+        if isEnded {
+            assert(unstarted == 0 && commands == nil, "an ended queue would begin a command")
+        } else {
+            assert(free.count + unstarted + executingCount == slots.count, "queue \(id) has lost a command")
+        }
     }
 }

@@ -21,7 +21,7 @@ package final class BlockQueue: Requester {
         var heldBytes = 0
         /// Zeros that a read gets beyond the end of the disk.
         var padding = 0
-        /// The memory that the chain refers to.
+        /// The memory that the chain refers to. It stays mapped exactly while the slot is busy.
         var memory: GuestMemory?
     }
 
@@ -39,6 +39,7 @@ package final class BlockQueue: Requester {
     private let requestLater: (BlockQueue) -> Void
     /// Notifies the driver of completed requests.
     private let call: () -> Void
+    /// Set while the queue runs. It lies in `memory`.
     private var ring: SplitRing?
     private var memory: GuestMemory?
     private var record: InflightRecord?
@@ -46,7 +47,9 @@ package final class BlockQueue: Requester {
     private var resubmitted: [UInt16] = []
     private var slots: ContiguousArray<Slot> = []
     private var takenRequests: UInt64 = 0
+    /// The number of busy slots.
     package private(set) var outstanding = 0
+    /// The sum over the busy slots.
     private var heldBytes = 0
     private var isProcessing = false
     private var isTurnRequested = false
@@ -61,6 +64,7 @@ package final class BlockQueue: Requester {
     ) {
         (self.connection, self.properties, self.budget) = (connection, properties, budget)
         (self.requestTurn, self.requestLater, self.call) = (requestTurn, requestLater ?? requestTurn, call)
+        Invariants.register(self)
     }
 
     var isRunning: Bool { ring != nil }
@@ -110,6 +114,7 @@ package final class BlockQueue: Requester {
     /// Takes waiting requests, and notifies the driver of completions. Call this when the driver has made chains
     /// available, and when a turn was requested.
     package func turn(for disk: some Export) {
+        assert(!isProcessing, "\(connection): a turn begins within a turn")
         isTurnRequested = false
         isProcessing = true
         while whenIdle.isEmpty, hasCapacity, !isBroken, let memory, !resubmitted.isEmpty {
@@ -136,6 +141,7 @@ package final class BlockQueue: Requester {
 
     private func notifyIfIdle() {
         guard outstanding == 0, !isProcessing, !hasCompletions, !whenIdle.isEmpty else { return }
+        checkInvariants()
         let (taken, waiting) = (ring?.taken ?? 0, whenIdle)
         (ring, whenIdle) = (nil, [])
         for stopped in waiting { stopped(taken) }
@@ -299,5 +305,13 @@ package final class BlockQueue: Requester {
         guard !isProcessing, !isTurnRequested else { return }
         isTurnRequested = true
         requestTurn(self)
+    }
+}
+
+extension BlockQueue: InvariantChecking {
+    package func checkInvariants() {
+        assert(outstanding == slots.count(where: \.isBusy), "\(connection) has lost a request")
+        assert(heldBytes == slots.reduce(0) { $0 + ($1.isBusy ? $1.heldBytes : 0) }, "\(connection) has lost memory")
+        assert(slots.allSatisfy { $0.isBusy == ($0.memory != nil) } && (ring == nil || memory != nil))
     }
 }

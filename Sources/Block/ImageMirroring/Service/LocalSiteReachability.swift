@@ -1,7 +1,7 @@
 /// The latest period in which a service has had regular replies from its own site. Times are in seconds.
 ///
 /// A service that is suspended or cut off hears nothing from the other site either. That is no fault of the other site.
-struct LocalContact {
+struct LocalSiteReachability {
     private var (first, last): (UInt64, UInt64) = (0, 0)
 
     mutating func recordReply(at time: UInt64) {
