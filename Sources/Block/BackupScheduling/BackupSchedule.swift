@@ -20,7 +20,7 @@ package struct BackupSchedule: Sendable {
     package let times: Schedule
     package let keep: Retention
     /// The default namespace of the schedule's pool.
-    private let pool: Images
+    private let wholePool: ImageStore
     /// The other schedules of this pool and target. They take precedence where they are more specific.
     private let siblings: [BackupScheduleRecord]
 
@@ -28,8 +28,10 @@ package struct BackupSchedule: Sendable {
     /// The minimum time in seconds before an incomplete run counts as late.
     private static let grace: UInt64 = 600
 
-    package init(_ record: BackupScheduleRecord, among all: [BackupScheduleRecord], in pool: Images) throws(RBDError) {
-        (self.record, self.pool) = (record, pool)
+    package init(_ record: BackupScheduleRecord, among all: [BackupScheduleRecord], in wholePool: ImageStore)
+        throws(RBDError)
+    {
+        (self.record, self.wholePool) = (record, wholePool)
         times = try Schedule(interval: record.interval, start: record.startTime)
         keep = try Retention(parsing: record.keep)
         siblings =
@@ -53,7 +55,7 @@ package struct BackupSchedule: Sendable {
     // MARK: Members
 
     private struct Member {
-        var images: Images
+        var store: ImageStore
         var name: Name
         var id: String
         var isGroup = false
@@ -65,12 +67,12 @@ package struct BackupSchedule: Sendable {
 
     private func subject(of record: BackupScheduleRecord) async throws -> Member? {
         guard let subject = record.subject else { return nil }
-        let images = try await pool.images(in: pool.poolID, record.namespace)
+        let store = try await wholePool.neighbour(wholePool.poolID, record.namespace)
         do throws(RBDError) {
-            guard subject.isGroup else { return try await successor(of: subject.id, named: subject.name, in: images) }
-            let groups = ImageGroups(images, pool: images.poolID), name = try await groups.name(ofID: subject.id)
+            guard subject.isGroup else { return try await successor(of: subject.id, named: subject.name, in: store) }
+            let groups = ImageGroups(store), name = try await groups.name(ofID: subject.id)
             let id = name == nil ? try await groups.id(of: subject.name) : subject.id
-            return Member(images: images, name: name ?? subject.name, id: id, isGroup: true)
+            return Member(store: store, name: name ?? subject.name, id: id, isGroup: true)
         } catch {
             guard error.errno == Errno.noEntry else { throw error }
             return nil
@@ -79,28 +81,30 @@ package struct BackupSchedule: Sendable {
 
     /// The image with this id, or the one that has replaced it in a migration within the pool. Otherwise the one that has its
     /// name, such as after a restore.
-    private func successor(of id: String, named name: Name, in images: Images) async throws(RBDError) -> Member? {
-        if let name = try await images.name(of: id) { return Member(images: images, name: name, id: id) }
-        var (there, present) = (images, id)
-        while let place = try await there.newLocation(afterMigrationOf: present), place.pool == images.poolID,
+    private func successor(of id: String, named name: Name, in store: ImageStore) async throws(RBDError) -> Member? {
+        if let name = try await store.name(of: id) { return Member(store: store, name: name, id: id) }
+        var (there, present) = (store, id)
+        while let place = try await there.newLocation(afterMigrationOf: present), place.pool == store.poolID,
             place.id != present
         {
             if let (found, info) = try await there.image(at: place) {
-                return Member(images: found, name: info.name, id: info.id)
+                return Member(store: found, name: info.name, id: info.id)
             }
-            do { there = try await there.images(in: place.pool, place.namespace) } catch {
+            do { there = try await there.neighbour(place.pool, place.namespace) } catch {
                 throw RBDError(error, place.id)
             }
             present = place.id
         }
-        return Member(images: images, name: name, id: try await images.info(name).id)
+        return Member(store: store, name: name, id: try await store.info(name).id)
     }
 
     /// Throws if the name of a job's image has passed to another one since the jobs were listed.
     package func requireCurrent(_ job: BackupJob) async throws {
         guard !job.isGroup, let id = job.key.split(separator: "/").last else { return }
-        _ = try await pool.images(in: pool.poolID, job.spec.place.namespace).pinned(job.spec.image, toID: String(id))
-            .info(job.spec.image)
+        _ = try await wholePool.neighbour(wholePool.poolID, job.spec.place.namespace).pinned(
+            job.spec.image, toID: String(id)
+        )
+        .info(job.spec.image)
     }
 
     /// The namespaces that have schedules of their own.
@@ -118,12 +122,12 @@ package struct BackupSchedule: Sendable {
         }
         var namespaces = [record.namespace]
         if record.namespace.isEmpty {
-            namespaces += try await Namespaces(pool: pool.pool).list().filter { !otherNamespaces.contains($0) }
+            namespaces += try await Namespaces(pool: wholePool.pool).list().filter { !otherNamespaces.contains($0) }
         }
         var members: [Member] = []
         for namespace in namespaces {
-            let images = try await pool.images(in: pool.poolID, namespace)
-            let groups = ImageGroups(images, pool: images.poolID)
+            let store = try await wholePool.neighbour(wholePool.poolID, namespace)
+            let groups = ImageGroups(store)
             var (others, otherGroups) = (Set<Name>(), Set<Name>())
             for sibling in siblings where sibling.namespace == namespace {
                 guard let subject = try await subject(of: sibling) else { continue }
@@ -131,16 +135,16 @@ package struct BackupSchedule: Sendable {
             }
             // Groups get their own jobs only if the format level allows it, because services of earlier releases would
             // delete a group's progress as stale.
-            let hasGroupJobs = await pool.pool.level.supports(.poolBackups)
+            let hasGroupJobs = await wholePool.pool.level.supports(.poolBackups)
             for name in try await groups.list() where hasGroupJobs || otherGroups.contains(name) {
                 let grouped = try await groups.images(of: name)
                 others.formUnion(grouped)
                 guard !grouped.isEmpty, !otherGroups.contains(name) else { continue }
                 let id = try await groups.id(of: name)
-                members.append(Member(images: images, name: name, id: id, isGroup: true, imageCount: grouped.count))
+                members.append(Member(store: store, name: name, id: id, isGroup: true, imageCount: grouped.count))
             }
-            members += try await images.identities().filter { !others.contains($0.name) }.map {
-                Member(images: images, name: $0.name, id: $0.id)
+            members += try await store.identities().filter { !others.contains($0.name) }.map {
+                Member(store: store, name: $0.name, id: $0.id)
             }
         }
         return members
@@ -152,16 +156,16 @@ package struct BackupSchedule: Sendable {
     /// that no longer exist.
     package func jobs(updating: Bool = false) async throws -> [BackupJob] {
         // Read the progress first: an entry that is newer than the list of images would look stale.
-        let entries = try await pool.entries(of: object, prefix: .empty, "a schedule of backups") { $0 }
+        let entries = try await wholePool.entries(of: object, prefix: .empty, "a schedule of backups") { $0 }
         var values = Dictionary(entries.map { (String($0.key), $0.value) }) { $1 }
         var jobs: [BackupJob] = []
         for member in try await members() {
-            let key = "\(member.images.namespace)/\(member.id)", progressKey = Bytes(Self.progressPrefix + key)
+            let key = "\(member.store.namespace)/\(member.id)", progressKey = Bytes(Self.progressPrefix + key)
             let outcome = values.removeValue(forKey: Self.outcomePrefix + key).flatMap { try? BackupOutcome(json: $0) }
             var value = values.removeValue(forKey: Self.progressPrefix + key)
             if value == nil { value = try await makeInitialProgress(of: member, under: progressKey, storing: updating) }
             guard let value else { continue }
-            let poolSpec = PoolSpec(pool: record.pool, namespace: member.images.namespace)
+            let poolSpec = PoolSpec(pool: record.pool, namespace: member.store.namespace)
             jobs.append(
                 BackupJob(
                     spec: try ImageSpec(in: poolSpec, image: member.name), isGroup: member.isGroup,
@@ -172,7 +176,7 @@ package struct BackupSchedule: Sendable {
         values = values.filter { !$0.key.hasPrefix(Self.removedPrefix) }
         if updating, !values.isEmpty {
             let stale = values.keys.prefix(Int(ImageLimits.listing)).map { Bytes($0) }
-            _ = try await pool.performGuarded([.removeOmap(keys: stale)], on: object, "")
+            _ = try await wholePool.performGuarded([.removeOmap(keys: stale)], on: object, "")
         }
         return jobs
     }
@@ -182,7 +186,7 @@ package struct BackupSchedule: Sendable {
     private func makeInitialProgress(of member: Member, under key: Bytes, storing: Bool) async throws -> Bytes? {
         var start = record.since
         if !member.isGroup {
-            guard let header = try await member.images.header(of: member.id, member.name), !header.isBeingRemoved
+            guard let header = try await member.store.header(of: member.id, member.name), !header.isBeingRemoved
             else { return nil }
             start = max(start, UInt64(header.created?.seconds ?? 0))
         }
@@ -190,22 +194,22 @@ package struct BackupSchedule: Sendable {
         let steps: [ObjectOperation] = [
             .create(exclusive: false), .compareOmap(key: key, expected: nil), .setOmap(entries: [KeyValue(key, value)]),
         ]
-        if storing { _ = try await pool.performGuarded(steps, on: object, "") }
+        if storing { _ = try await wholePool.performGuarded(steps, on: object, "") }
         return value
     }
 
-    package func isDue(_ job: BackupJob) -> Bool { job.progress.due(times, at: UInt64(pool.now().seconds)) != nil }
+    package func isDue(_ job: BackupJob) -> Bool { job.progress.due(times, at: UInt64(wholePool.now().seconds)) != nil }
 
     /// Claims the job if it is due, and runs `body` with the scheduled time. Returns the failures. A failed run is
     /// retried after a pause. A cancelled run is repeated by another service.
     package func runIfDue(
         _ job: BackupJob, _ body: @escaping @Sendable (UInt64) async throws -> BackupOutcome?
     ) async throws(RBDError) -> [RBDError] {
-        try await pool.workOff(job.stored) { time, _ in
+        try await ScheduleRunner(wholePool).executeDueRun(job.stored) { time, _ in
             do {
                 if let outcome = try await body(time) {
                     let entry = KeyValue(Bytes(Self.outcomePrefix + job.key), outcome.json())
-                    try await pool.perform([.setOmap(entries: [entry])], on: object, "")
+                    try await wholePool.perform([.setOmap(entries: [entry])], on: object, "")
                 }
                 return JobResult(failure: nil)
             } catch {
@@ -217,7 +221,9 @@ package struct BackupSchedule: Sendable {
     /// Returns when each image was first found to be removed. Stores the time for new ids, and deletes the entries of
     /// all other images.
     func updateRemovalTimes(of ids: Set<String>) async throws -> [String: UInt64] {
-        let entries = try await pool.entries(of: object, prefix: Bytes(Self.removedPrefix), "a schedule of backups") {
+        let entries = try await wholePool.entries(
+            of: object, prefix: Bytes(Self.removedPrefix), "a schedule of backups"
+        ) {
             $0
         }
         var times: [String: UInt64] = [:], steps: [ObjectOperation] = []
@@ -226,18 +232,18 @@ package struct BackupSchedule: Sendable {
             times[id] = UInt64(String(entry.value))
             if !ids.contains(id) { steps.append(.removeOmap(keys: [Bytes(Self.removedPrefix + id)])) }
         }
-        let now = UInt64(pool.now().seconds)
+        let now = UInt64(wholePool.now().seconds)
         for id in ids where times[id] == nil {
             times[id] = now
             steps.append(.setOmap(entries: [KeyValue(Bytes(Self.removedPrefix + id), Bytes("\(now)"))]))
         }
-        for step in steps { _ = try await pool.performGuarded([.assertExists, step], on: object, "") }
+        for step in steps { _ = try await wholePool.performGuarded([.assertExists, step], on: object, "") }
         return times
     }
 
     /// Removes the progress of a deleted schedule.
     package func removeProgress() async throws(RBDError) {
-        _ = try await pool.performGuarded([.remove], on: object, "")
+        _ = try await wholePool.performGuarded([.remove], on: object, "")
     }
 
     // MARK: Reports
@@ -253,7 +259,7 @@ package struct BackupSchedule: Sendable {
         let label = "\(job.label) to \(record.target)", due = times.next(after: job.progress.done)
         if !job.progress.problem.isEmpty {
             problems.append(.init(.backupFailed, "\(label): \(job.progress.problem)"))
-        } else if UInt64(pool.now().seconds) > due + max(Self.grace, times.interval / 2) {
+        } else if UInt64(wholePool.now().seconds) > due + max(Self.grace, times.interval / 2) {
             problems.append(.init(.backupLate, "\(label): due at \(Text.time(due))"))
         }
         return problems

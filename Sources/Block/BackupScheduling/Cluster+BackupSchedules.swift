@@ -12,7 +12,7 @@ extension Cluster {
     package func backupSchedule(_ record: BackupScheduleRecord, among all: [BackupScheduleRecord]) async throws
         -> BackupSchedule
     {
-        try BackupSchedule(record, among: all, in: try await images(in: PoolSpec(pool: record.pool)))
+        try BackupSchedule(record, among: all, in: try await images(in: PoolSpec(pool: record.pool)).store)
     }
 
     func fetchReport<Reply: Report>(_ commandLine: String, _ arguments: [String: String] = [:]) async throws -> Reply {

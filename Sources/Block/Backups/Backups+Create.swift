@@ -199,7 +199,7 @@ extension Backups {
     private func takeSnapshots(of members: [ClusterImage], _ token: String) async throws -> [ImageSnapshot] {
         var infos: [ImageInfo] = []
         for member in members { infos.append(try await member.readCurrentInfo()) }
-        return try await members[0].images.takeSealedSnapshots(
+        return try await AtomicSnapshots(members[0].images.store).takeSealedSnapshots(
             of: infos, as: ImageSnapshot.name(for: .backup, token: token))
     }
 

@@ -40,7 +40,7 @@ extension Backups {
                 name.dropping("\(poolSpec)/") != nil,
                 case let spec = try ImageSpec(parsing: name.text), !namespaces.contains(spec.place.namespace),
                 try await Images(pool: cluster.pool(named: spec.pool, namespace: spec.place.namespace))
-                    .header(of: id, spec.image) == nil
+                    .store.header(of: id, spec.image) == nil
             else { continue }
             own.backups.removeAll { $0.head.run?.schedule != schedule || $0.chain.imageID != id }
             if let successor = own.backups.lazy.compactMap({ successors[$0.head.id] }).first {

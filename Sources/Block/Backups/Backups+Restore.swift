@@ -105,7 +105,8 @@ extension Backups {
         if let existing {
             // An interrupted call may have completed some of the images.
             let images = try await cluster.images(in: restoration.destination.place)
-            return try await images.isImported(from: restoration.source, id: existing.id, existing.name)
+            return try await ResumableImport(images.store).isImported(
+                from: restoration.source, id: existing.id, existing.name)
                 ? nil : Self.alreadyExistsError(restoration)
         }
         guard let name = dataPool ?? restoration.backup.head.image.dataPool,
@@ -169,14 +170,14 @@ extension Backups {
             ? [.exclusiveLock, .deepFlatten] : [.exclusiveLock]
         var failed: BackupError?
         do {
-            try await images.createResumably(
+            try await ResumableImport(images.store).createResumably(
                 spec.image, size: ByteCount(properties.size), options: options, from: restoration.source
             ) {
                 incomplete throws(RBDError) in
                 do {
                     try await writeBlocks(spec.image, in: pool, from: restoration.backup, incomplete, progress)
                     try await recordOrigins(of: restoration, id: incomplete.id, in: images)
-                    try await finishRestore(spec.image, in: incomplete.images, properties)
+                    try await finishRestore(spec.image, in: Images(incomplete.store), properties)
                 } catch {
                     failed = BackupError(error)
                     throw RBDError(errno: EIO, "\(error)")
@@ -195,8 +196,8 @@ extension Backups {
     private func recordOrigins(of restoration: Restoration, id: String, in images: Images) async throws {
         guard try await cluster.map().level.supports(.poolBackups) else { return }
         let origins = ((restoration.backup.head.origins ?? []) + [restoration.backup.head.id]).suffix(Self.originLimit)
-        _ = try await images.replaceAnnotation(
-            Images.originsAnnotation, nil, with: Bytes(origins.joined(separator: " ")), ofID: id,
+        _ = try await ImageMetadata(images.store).replaceAnnotation(
+            ImageMetadata.originsAnnotation, nil, with: Bytes(origins.joined(separator: " ")), ofID: id,
             restoration.destination.image)
     }
 
@@ -205,7 +206,7 @@ extension Backups {
         _ progress: (UInt64, UInt64) -> Void
     ) async throws {
         var (incomplete, count) = (incomplete, 0)
-        try await AsyncImage.writing(to: name, in: pool, as: incomplete.images.actor) { writer in
+        try await AsyncImage.writing(to: name, in: pool, as: incomplete.store.actor) { writer in
             try await incomplete.advance(to: incomplete.offset)
             try await target.read(backup, from: incomplete.offset, progress: progress) { offset, content in
                 // Zero ranges need no discard, because an interrupted restore can only have written the same bytes

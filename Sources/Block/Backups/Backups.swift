@@ -109,7 +109,7 @@ package struct Backups: Sendable {
                 let spec = try ImageSpec(in: poolSpec, image: name)
                 if case .failure(let error) = info {
                     guard case .pool = scope else { throw error }
-                    if error.errno == ENOENT, try await images.hasUnfinishedImport(name) {
+                    if error.errno == ENOENT, try await ResumableImport(images.store).hasUnfinishedImport(name) {
                         found.append(
                             (
                                 spec,

@@ -20,10 +20,15 @@ struct ClusterImage: ImageRecordStore {
     static let recordPrefix = "backup_"
     private var recordKey: String { Self.recordPrefix + targetName }
 
-    func record() async throws -> Bytes? { try await images.annotation(recordKey, ofID: info.id, info.name) }
+    func record() async throws -> Bytes? {
+        try await ImageMetadata(images.store).annotation(recordKey, ofID: info.id, info.name)
+    }
 
     func replaceRecord(_ old: Bytes?, with new: Bytes) async throws -> Bool {
-        if try await images.replaceAnnotation(recordKey, old, with: new, ofID: info.id, info.name) { return true }
+        if try await ImageMetadata(images.store).replaceAnnotation(recordKey, old, with: new, ofID: info.id, info.name)
+        {
+            return true
+        }
         // Throws if the image was removed.
         _ = try await readCurrentInfo()
         return false
@@ -31,7 +36,7 @@ struct ClusterImage: ImageRecordStore {
 
     /// The image as it is now, even after a rename.
     func readCurrentInfo() async throws -> ImageInfo {
-        guard let header = try await images.header(of: info.id, info.name), !header.isBeingRemoved else {
+        guard let header = try await images.store.header(of: info.id, info.name), !header.isBeingRemoved else {
             throw BackupError(errno: ENOENT, "the image was removed meanwhile")
         }
         return ImageInfo(name: try await images.name(of: info.id) ?? info.name, id: info.id, header: header)
@@ -42,7 +47,8 @@ struct ClusterImage: ImageRecordStore {
     /// See `BackupSubject.origins`.
     func origins() async throws -> [String]? {
         let restored =
-            try await images.annotation(Images.originsAnnotation, ofID: info.id, info.name).map { String($0) } ?? ""
+            try await ImageMetadata(images.store).annotation(ImageMetadata.originsAnnotation, ofID: info.id, info.name)
+            .map { String($0) } ?? ""
         let all =
             restored.split(separator: " ").map(String.init) + [idBeforeMigration].compactMap(\.self)
             + (info.header.mirror.map { ["\($0.globalID)"] } ?? [])

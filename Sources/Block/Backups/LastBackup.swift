@@ -19,8 +19,8 @@ package struct LastBackup: Report, Sendable {
     /// One for each target to which the image was backed up.
     package static func all(of info: ImageInfo, in images: Images) async throws -> [LastBackup] {
         func annotations(_ prefix: String) async throws -> [(target: String, value: Bytes)] {
-            let key = Images.annotationKey(prefix)
-            return try await images.entries(of: info.headerObject, prefix: key, "the backups of an image") {
+            let key = ImageMetadata.annotationKey(prefix)
+            return try await images.store.entries(of: info.headerObject, prefix: key, "the backups of an image") {
                 (String($0.key[key.count..<$0.key.count]), $0.value)
             }
         }
@@ -38,8 +38,8 @@ extension ClusterImage {
     func noteLastBackup(_ head: BackupHead?) async {
         guard await pool.level.supports(.dashboard) else { return }
         let note = head.map { LastBackup(target: targetName, name: $0.name, time: $0.snapshotTime ?? $0.time).json() }
-        let entry = KeyValue(Images.annotationKey(LastBackup.prefix + targetName), note ?? .empty)
-        _ = try? await images.performGuarded(
+        let entry = KeyValue(ImageMetadata.annotationKey(LastBackup.prefix + targetName), note ?? .empty)
+        _ = try? await images.store.performGuarded(
             [.assertExists, .setOmap(entries: [entry])], on: info.headerObject, info.name)
     }
 }

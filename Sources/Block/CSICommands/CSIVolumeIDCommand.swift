@@ -23,7 +23,7 @@ package struct CSIVolumeIDCommand: AsyncParsableCommand {
                 throw CommandError(errno: EINVAL, "'\(spec)' is a snapshot: give its image, and append @NAME to the id")
             }
             let (images, info) = try await cluster.images(in: spec.place).leading(to: spec.image)
-            let id = try await VolumeFinder(cluster).id(of: info, in: images)
+            let id = try await VolumeFinder(cluster).id(of: info, in: images.store)
             clientOptions.output.show(Handle(id: "\(id)"), as: XMLNames("volume")) { $0.id }
         }
     }

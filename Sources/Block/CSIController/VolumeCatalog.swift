@@ -13,8 +13,8 @@ struct VolumeCatalog: Sendable {
 
     private var finder: VolumeFinder { VolumeFinder(index.cluster) }
 
-    func entry(_ id: VolumeID, _ header: ImageHeader, in images: Images) async throws -> VolumeEntry {
-        let quota = try await index.cluster.quotaProblem(ofPool: header.dataPool ?? images.poolID)
+    func entry(_ id: VolumeID, _ header: ImageHeader, in store: ImageStore) async throws -> VolumeEntry {
+        let quota = try await index.cluster.quotaProblem(ofPool: header.dataPool ?? store.poolID)
         return VolumeEntry(
             volume: Volume(volumeID: "\(id)", capacityBytes: Int64(header.size.rawValue)),
             publishedNodeIDs: header.attachments.all.map(\.holder.text), condition: condition(of: header, quota: quota))
@@ -33,11 +33,11 @@ struct VolumeCatalog: Sendable {
     }
 
     func volumes(_ request: ListVolumesRequest) async throws -> ListPage<VolumeEntry> {
-        try await page(of: listedImages(withTrash: false), request.startingToken, request.maxEntries) { images, info in
-            guard info.header.attachments.areRequired, try await images.claim(info.name)?.isCreating == false else {
+        try await page(of: listedImages(withTrash: false), request.startingToken, request.maxEntries) { store, info in
+            guard info.header.attachments.areRequired, try await store.claim(info.name)?.isCreating == false else {
                 return []
             }
-            return [("", try await entry(finder.id(of: info, in: images), info.header, in: images))]
+            return [("", try await entry(finder.id(of: info, in: store), info.header, in: store))]
         }
     }
 
@@ -51,12 +51,12 @@ struct VolumeCatalog: Sendable {
         let source = VolumeID(request.sourceVolumeID)
         var listed = request.sourceVolumeID.isEmpty ? try await listedImages(withTrash: true) : []
         if let source, let found = try await finder.locate(source), let info = found.info {
-            listed = [ListedImage(images: found.images, id: info.id, name: info.name)]
+            listed = [ListedImage(store: found.store, id: info.id, name: info.name)]
         }
-        return try await page(of: listed, request.startingToken, request.maxEntries) { images, info in
+        return try await page(of: listed, request.startingToken, request.maxEntries) { store, info in
             guard source != nil || info.header.attachments.areRequired else { return [] }
-            let id = try await finder.id(of: info, in: images)
-            return try await VolumeImages(images).snapshots(of: info).filter { !$0.isBeingRemoved && !$0.isOfGroup }.map
+            let id = try await finder.id(of: info, in: store)
+            return try await VolumeImages(store).snapshots(of: info).filter { !$0.isBeingRemoved && !$0.isOfGroup }.map
             {
                 (ImageNaming.hexadecimal($0.id.rawValue), VolumeSnapshot($0, of: source ?? id))
             }
@@ -66,19 +66,19 @@ struct VolumeCatalog: Sendable {
     // MARK: Pages
 
     private struct ListedImage {
-        let images: Images
+        let store: ImageStore
         let id: String
         let name: Name
 
-        var position: String { "\(tokenPrefix)\(images.poolID.rawValue).\(id)." }
+        var position: String { "\(tokenPrefix)\(store.poolID.rawValue).\(id)." }
     }
 
     private func listedImages(withTrash: Bool) async throws -> [ListedImage] {
         var listed: [String: ListedImage] = [:]
-        for images in try await index.places() {
-            var found = try await images.identities()
-            if withTrash { found += try await images.trash().map { ($0.entry.name, $0.id) } }
-            for image in found.map({ ListedImage(images: images, id: $0.id, name: $0.name) }) {
+        for store in try await index.places() {
+            var found = try await store.identities()
+            if withTrash { found += try await ImageTrash(store).listEntries().map { ($0.entry.name, $0.id) } }
+            for image in found.map({ ListedImage(store: store, id: $0.id, name: $0.name) }) {
                 listed[image.position] = image
             }
         }
@@ -89,7 +89,7 @@ struct VolumeCatalog: Sendable {
     /// of one image, in the order of their keys.
     private func page<Entry>(
         of listed: [ListedImage], _ token: String, _ maxEntries: Int,
-        entries: (Images, ImageInfo) async throws -> [(key: String, entry: Entry)]
+        entries: (ImageStore, ImageInfo) async throws -> [(key: String, entry: Entry)]
     ) async throws -> ListPage<Entry> {
         guard token.isEmpty || token.hasPrefix(Self.tokenPrefix) else {
             throw RPCError(.aborted, "'\(ImageSpec.displayName(token))' is not a token of this list: start without one")
@@ -97,11 +97,11 @@ struct VolumeCatalog: Sendable {
         let limit = min(maxEntries > 0 ? maxEntries : .max, VolumeLimits.pageEntries)
         var (found, last) = ([Entry](), token)
         for image in listed where image.position > token || token.hasPrefix(image.position) {
-            guard let header = try await image.images.header(of: image.id, image.name), !header.isBeingRemoved,
+            guard let header = try await image.store.header(of: image.id, image.name), !header.isBeingRemoved,
                 header.move?.state != .moved
             else { continue }
             let info = ImageInfo(name: image.name, id: image.id, header: header)
-            for (key, entry) in try await entries(image.images, info) where image.position + key > token {
+            for (key, entry) in try await entries(image.store, info) where image.position + key > token {
                 guard found.count < limit else { return ListPage(entries: found, nextToken: last) }
                 found.append(entry)
                 last = image.position + key

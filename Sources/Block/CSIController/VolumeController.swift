@@ -21,7 +21,7 @@ package struct VolumeController: ControllerService {
         home = place
         do {
             index = VolumeIndex(
-                cluster: cluster, home: try await VolumeParameters([:], home: place).images(of: cluster))
+                cluster: cluster, home: try await VolumeParameters([:], home: place).store(of: cluster))
         } catch let error as RPCError { throw RBDError.invalid(error.message) }
         maintenance = VolumeMaintenance(index: index, log: log)
     }
@@ -55,10 +55,10 @@ package struct VolumeController: ControllerService {
 
     package func createVolume(_ request: CreateVolumeRequest) async throws -> Volume {
         try await exclusively(request.name) {
-            let (images, info) = try await VolumeCreation(request, home: home, index: index).run()
-            try await maintenance.limitDepth(of: info, in: images)
+            let (store, info) = try await VolumeCreation(request, home: home, index: index).run()
+            try await maintenance.limitDepth(of: info, in: store)
             return Volume(
-                volumeID: "\(try await finder.id(of: info, in: images))",
+                volumeID: "\(try await finder.id(of: info, in: store))",
                 capacityBytes: Int64(info.header.size.rawValue), contentSource: request.contentSource)
         }
     }
@@ -67,23 +67,26 @@ package struct VolumeController: ControllerService {
         guard let id = VolumeID(request.volumeID) else { return }
         try await exclusively("\(id)") {
             guard let found = try await finder.locate(id) else { return }
-            let images = found.images
+            let store = found.store
             if let info = found.info, !found.isDeleted {
                 if let attachment = info.header.attachments.all.first { throw Self.attached(id, attachment) }
                 await maintenance.stopFlattening(info.id)
-                try await index.addPlace(of: images)
-                let time = try await images.trashTime(ofRemoved: info.name, poolSettings: poolSettings(of: images))
+                try await index.addPlace(of: store)
+                let time = try await ImageMetadata(store).trashTime(
+                    ofRemoved: info.name, poolSettings: poolSettings(of: store))
                 try await RPCError.translating(busy: .failedPrecondition) {
-                    try await VolumeImages(images).beginDeletion(of: info, keptUntil: time)
+                    try await VolumeImages(store).beginDeletion(of: info, keptUntil: time)
                 }
             }
-            try await VolumeImages(images).finishDeletion(ofID: found.imageID)
+            try await VolumeImages(store).finishDeletion(ofID: found.imageID)
         }
     }
 
     /// Empty for a key that is restricted to a namespace.
-    private func poolSettings(of images: Images) async throws -> [String: String] {
-        do { return try await images.images(in: images.poolID, "").poolSettings() } catch let error as RBDError {
+    private func poolSettings(of store: ImageStore) async throws -> [String: String] {
+        do { return try await ImageMetadata(store.neighbour(store.poolID, "")).poolSettings() } catch let error
+            as RBDError
+        {
             guard [Errno.notPermitted, Errno.accessDenied].contains(error.errno) else { throw error }
             return [:]
         }
@@ -93,13 +96,15 @@ package struct VolumeController: ControllerService {
         _ = try request.capability.map(VolumeUse.init)
         // An expansion waits for a lost node, and must not delay its detachment.
         return try await exclusively("the size of \(request.volumeID)") {
-            let (images, info) = try await finder.image(of: VolumeID(existing: request.volumeID))
+            let (store, info) = try await finder.image(of: VolumeID(existing: request.volumeID))
             var size = info.header.size
             if size.rawValue < request.capacityRange.requiredBytes {
                 size = try request.capacityRange.size(atLeast: size.rawValue)
-                do throws(RBDError) { try await images.pinned(to: info).resize(info.name, to: size) } catch {
+                do throws(RBDError) {
+                    try await ImageResize(of: info.name, in: store.pinned(to: info), to: size).run()
+                } catch {
                     // Someone else has made the image even larger.
-                    throw error.errno == Errno.invalid ? .contended(images.displayName(info.name)) : error
+                    throw error.errno == Errno.invalid ? .contended(store.displayName(info.name)) : error
                 }
             }
             // For raw block, the node waits until its device has the new size.
@@ -110,9 +115,9 @@ package struct VolumeController: ControllerService {
     package func modifyVolume(_ request: ControllerModifyVolumeRequest) async throws {
         try await exclusively(request.volumeID) {
             let limits = try IOLimits(request.mutableParameters)
-            let (images, info) = try await finder.image(of: VolumeID(existing: request.volumeID))
-            try await images.changeHeader(of: info, [.setOmap(entries: limits.headerEntries)])
-            try await images.notifyHeaderChanged(of: info)
+            let (store, info) = try await finder.image(of: VolumeID(existing: request.volumeID))
+            try await store.changeHeader(of: info, [.setOmap(entries: limits.headerEntries)])
+            try await ImageClients(store).notifyHeaderChanged(of: info)
         }
     }
 
@@ -123,21 +128,21 @@ package struct VolumeController: ControllerService {
         try VolumeUse.checkContext(request.volumeContext)
         let (id, node) = (try VolumeID(existing: request.volumeID), Name(request.nodeID))
         return try await exclusively("\(id)") {
-            let (images, info) = try await finder.image(of: id)
+            let (store, info) = try await finder.image(of: id)
             if let reason = Self.refusal(of: use, by: info) { throw RPCError(.failedPrecondition, reason) }
-            if !use.isReadOnly, !request.isReadOnly { try images.require(.write, on: info) }
+            if !use.isReadOnly, !request.isReadOnly { try store.require(.write, on: info) }
             for other in info.header.attachments.all {
                 let canCoexist =
                     use.isShared || request.capability.accessMode == .multiNodeReaderOnly && other.isReadOnly
                 if other.isBeingRemoved {
-                    try await images.pinned(to: info).removeAttachment(other.number, of: info.name)
+                    try await AttachmentRegistry(store.pinned(to: info)).removeAttachment(other.number, of: info.name)
                 } else if other.holder != node, !canCoexist {
                     throw Self.attached(id, other)
                 }
             }
-            try await index.addPlace(of: images)
+            try await index.addPlace(of: store)
             let attachment = try await RPCError.translating(busy: .failedPrecondition) {
-                try await images.pinned(to: info).addAttachment(
+                try await AttachmentRegistry(store.pinned(to: info)).addAttachment(
                     for: node, isReadOnly: use.isReadOnly || request.isReadOnly, to: info.name)
             }
             return [PublishContext.attachment: "\(attachment.number)"]
@@ -154,7 +159,8 @@ package struct VolumeController: ControllerService {
                     throw RPCError(
                         .failedPrecondition, "volume \(id) is attached, but in the trash: restore or remove it")
                 }
-                try await found.images.pinned(to: info).removeAttachment(attachment.number, of: info.name)
+                try await AttachmentRegistry(found.store.pinned(to: info)).removeAttachment(
+                    attachment.number, of: info.name)
             }
         }
     }
@@ -191,18 +197,20 @@ package struct VolumeController: ControllerService {
 
     package func validateCapabilities(_ request: ValidateVolumeCapabilitiesRequest) async throws -> String? {
         try await RPCError.translating {
-            let (images, info) = try await finder.image(of: VolumeID(existing: request.volumeID))
-            let place = try PoolSpec(parsing: images.pool.name.text)
+            let (store, info) = try await finder.image(of: VolumeID(existing: request.volumeID))
+            let place = try PoolSpec(parsing: store.pool.name.text)
             let (uses, wanted): ([VolumeUse], VolumeParameters)
             do {
                 try VolumeUse.checkContext(request.volumeContext)
                 uses = try request.capabilities.map(VolumeUse.init)
                 wanted = try VolumeParameters(request.parameters, mutable: request.mutableParameters, home: place)
             } catch { return (error as? RPCError)?.message ?? "\(error)" }
-            let (pools, settings) = (try await index.cluster.poolNames(), try await images.settings(of: info))
-            guard wanted.place == place, [nil, pools[info.header.dataPool ?? images.poolID]].contains(wanted.dataPool),
+            let (pools, settings) = (
+                try await index.cluster.poolNames(), try await ImageMetadata(store).settings(of: info)
+            )
+            guard wanted.place == place, [nil, pools[info.header.dataPool ?? store.poolID]].contains(wanted.dataPool),
                 wanted.limits.values.allSatisfy({ settings[$0].flatMap(ImageSetting.number) == UInt64($1) })
-            else { return "image '\(images.displayName(info.name))' has other parameters" }
+            else { return "image '\(store.displayName(info.name))' has other parameters" }
             return uses.compactMap { Self.refusal(of: $0, by: info) }.first
         }
     }
@@ -210,8 +218,8 @@ package struct VolumeController: ControllerService {
     package func getVolume(_ request: ControllerGetVolumeRequest) async throws -> VolumeEntry {
         let id = try VolumeID(existing: request.volumeID)
         return try await RPCError.translating {
-            let (images, info) = try await finder.image(of: id)
-            return try await catalog.entry(id, info.header, in: images)
+            let (store, info) = try await finder.image(of: id)
+            return try await catalog.entry(id, info.header, in: store)
         }
     }
 
@@ -226,7 +234,7 @@ package struct VolumeController: ControllerService {
     package func getCapacity(_ request: GetCapacityRequest) async throws -> GetCapacityResponse {
         try await RPCError.translating {
             let parameters = try VolumeParameters(request.parameters, home: home)
-            _ = try await parameters.images(of: index.cluster)
+            _ = try await parameters.store(of: index.cluster)
             guard (try? request.capabilities.map(VolumeUse.init)) != nil else {
                 return GetCapacityResponse(availableBytes: 0)
             }

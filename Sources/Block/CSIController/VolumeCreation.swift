@@ -16,7 +16,7 @@ struct VolumeCreation: Sendable {
     private let parameters: VolumeParameters
     private let uses: [VolumeUse]
     private let index: VolumeIndex
-    private let images: Images
+    private let store: ImageStore
 
     private var name: Name { Name(request.name) }
     private var finder: VolumeFinder { VolumeFinder(index.cluster) }
@@ -29,40 +29,40 @@ struct VolumeCreation: Sendable {
         try ImageSpec.checkName(Name(request.name))
         uses = try request.capabilities.map(VolumeUse.init)
         parameters = try VolumeParameters(request.parameters, mutable: request.mutableParameters, home: home)
-        images = try await parameters.images(of: index.cluster)
+        store = try await parameters.store(of: index.cluster)
         guard !isShared || uses.allSatisfy({ $0.fileSystem == nil }) else {
             throw RPCError(.invalidArgument, "a volume with several writers has no file system: ask only for raw block")
         }
-        if let reason = await images.pool.level.refusal(of: .attachments) {
+        if let reason = await store.pool.level.refusal(of: .attachments) {
             throw RPCError(.failedPrecondition, reason)
         }
     }
 
     /// Creates the image, unless an earlier call has.
-    func run() async throws -> (images: Images, info: ImageInfo) {
+    func run() async throws -> (store: ImageStore, info: ImageInfo) {
         if try await !exists() {
             do { try await RPCError.translating { try await create() } } catch let error as RPCError where error.isFinal
             {
                 // Nobody repeats the call after this answer.
-                try await VolumeImages(images).abandonCreation(of: name)
+                try await VolumeImages(store).abandonCreation(of: name)
                 try await cleanUpSource()
                 if try await !exists() { throw error }
             }
         }
-        let info = try await images.info(name)
-        guard try await images.annotation(Self.annotation, ofID: info.id, name) == record,
+        let info = try await store.info(name)
+        guard try await ImageMetadata(store).annotation(Self.annotation, ofID: info.id, name) == record,
             request.capacityRange.contains(info.header.size)
         else {
             throw RPCError(
                 .alreadyExists,
-                "image '\(images.displayName(name))' exists, but does not match this request: choose another name")
+                "image '\(store.displayName(name))' exists, but does not match this request: choose another name")
         }
         try await cleanUpSource()
-        return (images, info)
+        return (store, info)
     }
 
     private func exists() async throws -> Bool {
-        do throws(RBDError) { _ = try await images.info(name) } catch {
+        do throws(RBDError) { _ = try await store.info(name) } catch {
             guard error.errno == Errno.noEntry else { throw error }
             return false
         }
@@ -70,15 +70,15 @@ struct VolumeCreation: Sendable {
     }
 
     private func create() async throws {
-        if let problem = try await index.cluster.quotaProblem(ofPool: images.poolID) {
+        if let problem = try await index.cluster.quotaProblem(ofPool: store.poolID) {
             throw RPCError(.resourceExhausted, problem)
         }
         if let pool = parameters.dataPool {
             // Without the right to write there, the volume could be neither used nor deleted. No image has this object.
-            let data = try await index.cluster.images(ofPool: pool, namespace: images.namespace)
+            let data = try await index.cluster.store(ofPool: pool, namespace: store.namespace)
             try await data.removeObject(ObjectName(ImageNaming.dataMark), name)
         }
-        try await index.addPlace(of: images)
+        try await index.addPlace(of: store)
         do { try await createImage() } catch let error as RBDError
             where [Errno.exists, Errno.noEntry].contains(error.errno)
         {
@@ -88,7 +88,7 @@ struct VolumeCreation: Sendable {
     }
 
     private func createImage() async throws {
-        let (volumes, range) = (VolumeImages(images), request.capacityRange)
+        let (volumes, range) = (VolumeImages(store), request.capacityRange)
         switch request.contentSource {
         case nil:
             try await volumes.create(definition(range.size(atLeast: minimumBytes, standard: VolumeLimits.defaultBytes)))
@@ -97,11 +97,11 @@ struct VolumeCreation: Sendable {
                 throw RPCError(.notFound, "snapshot '\(ImageSpec.displayName(text))' does not exist")
             }
             let size = try range.size(atLeast: max(minimumBytes, source.snapshot.size.rawValue))
-            try await volumes.create(definition(size), from: source.snapshot, of: source.info, in: source.images)
+            try await volumes.create(definition(size), from: source.snapshot, of: source.info, in: source.store)
         case .volume(let text):
             let source = try await finder.image(of: VolumeID(existing: text))
             let size = try range.size(atLeast: max(minimumBytes, source.info.header.size.rawValue))
-            try await volumes.create(definition(size), from: source.info, in: source.images)
+            try await volumes.create(definition(size), from: source.info, in: source.store)
         }
     }
 
@@ -110,7 +110,7 @@ struct VolumeCreation: Sendable {
         guard case .volume(let text) = request.contentSource, let id = VolumeID(text),
             let source = try await finder.locate(id), let info = source.info
         else { return }
-        do throws(RBDError) { try await VolumeImages(source.images).removeStaleSnapshots(of: info) } catch {
+        do throws(RBDError) { try await VolumeImages(source.store).removeStaleSnapshots(of: info) } catch {
             throw RPCError(.unavailable, error.description)
         }
     }
@@ -118,7 +118,7 @@ struct VolumeCreation: Sendable {
     private func definition(_ size: ByteCount) -> VolumeImages.Definition {
         var options = ImageOptions()
         (options.dataPool, options.isShared, options.clonesWholeObjects) = (parameters.dataPool, isShared, isShared)
-        let entries = parameters.limits.headerEntries + [KeyValue(Images.annotationKey(Self.annotation), record)]
+        let entries = parameters.limits.headerEntries + [KeyValue(ImageMetadata.annotationKey(Self.annotation), record)]
         // A clone has the limits of its own class.
         let steps: [ObjectOperation] = [.removeOmap(keys: IOLimits.allKeys), .setOmap(entries: entries)]
         return VolumeImages.Definition(name: name, size: size, options: options, steps: steps)

@@ -13,23 +13,23 @@ struct VolumeIndex: Sendable {
     private static let (placePrefix, snapshotPrefix) = ("nacre_csi_place_", "nacre_csi_snapshot_")
 
     let cluster: any VolumeCluster
-    let home: Images
+    let home: ImageStore
 
-    func addPlace(of images: Images) async throws {
-        guard images.poolID != home.poolID || images.namespace != home.namespace else { return }
-        let place = ImagePlace(pool: images.poolID, namespace: images.namespace, id: "")
+    func addPlace(of store: ImageStore) async throws {
+        guard store.poolID != home.poolID || store.namespace != home.namespace else { return }
+        let place = ImagePlace(pool: store.poolID, namespace: store.namespace, id: "")
         try await set(
             Self.placePrefix + "\(place.pool.rawValue)_\(place.namespace)", .encoding { place.encode(into: &$0) })
     }
 
     /// All pools and namespaces that may have volumes.
-    func places() async throws -> [Images] {
+    func places() async throws -> [ImageStore] {
         var places = [home]
         for value in try await values(Self.placePrefix) {
             var reader = ByteReader(value)
             let place = try ImagePlace(from: &reader)
-            if let images = try await cluster.images(ofPoolID: place.pool, namespace: place.namespace) {
-                places.append(images)
+            if let store = try await cluster.store(ofPoolID: place.pool, namespace: place.namespace) {
+                places.append(store)
             }
         }
         return places

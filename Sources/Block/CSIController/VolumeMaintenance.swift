@@ -11,7 +11,7 @@ import Wire
 package actor VolumeMaintenance {
     private let index: VolumeIndex
     private let log: @Sendable (String) -> Void
-    private var queue: [(images: Images, id: String)] = []
+    private var queue: [(store: ImageStore, id: String)] = []
     private var running: (id: String, task: Task<Void, any Error>)?
     private var secondsUntilSweep = 0
 
@@ -29,15 +29,15 @@ package actor VolumeMaintenance {
     // MARK: Flattening
 
     /// Keeps the chain of a new volume's ancestors short.
-    func limitDepth(of info: ImageInfo, in images: Images) async throws {
+    func limitDepth(of info: ImageInfo, in store: ImageStore) async throws {
         do throws(RBDError) {
-            let depth = try await Self.depth(of: info, in: images)
+            let depth = try await Self.depth(of: info, in: store)
             if depth >= VolumeLimits.immediateFlattenDepth {
                 await stopFlattening(info.id)
-                try await Self.flatten(info.id, in: images)
+                try await Self.flatten(info.id, in: store)
             } else if depth >= VolumeLimits.backgroundFlattenDepth {
-                enqueue(info.id, in: images)
-                try await enqueueParent(of: info, in: images)
+                enqueue(info.id, in: store)
+                try await enqueueParent(of: info, in: store)
             }
         } catch {
             // The volume exists, so the caller must not give up.
@@ -55,8 +55,8 @@ package actor VolumeMaintenance {
 
     package func flattenQueued() async {
         while !queue.isEmpty, !Task.isCancelled {
-            let (images, id) = queue.removeFirst()
-            let task = Task { try await Self.flatten(id, in: images) }
+            let (store, id) = queue.removeFirst()
+            let task = Task { try await Self.flatten(id, in: store) }
             running = (id, task)
             let result = await withTaskCancellationHandler {
                 await task.result
@@ -68,30 +68,31 @@ package actor VolumeMaintenance {
         }
     }
 
-    private func enqueue(_ id: String, in images: Images) {
-        if !queue.contains(where: { $0.id == id }) { queue.append((images, id)) }
+    private func enqueue(_ id: String, in store: ImageStore) {
+        if !queue.contains(where: { $0.id == id }) { queue.append((store, id)) }
     }
 
     /// Flattening the source too keeps the restores of its later snapshots thin.
-    private func enqueueParent(of info: ImageInfo, in images: Images) async throws(RBDError) {
+    private func enqueueParent(of info: ImageInfo, in store: ImageStore) async throws(RBDError) {
         guard let link = info.header.parent,
-            let parent = try await images.image(
+            let parent = try await store.image(
                 at: ImagePlace(pool: link.pool, namespace: link.namespace, id: link.id)),
-            try await parent.images.annotation(VolumeCreation.annotation, ofID: link.id, parent.info.name) != nil
+            try await ImageMetadata(parent.store).annotation(VolumeCreation.annotation, ofID: link.id, parent.info.name)
+                != nil
         else { return }
-        enqueue(link.id, in: parent.images)
+        enqueue(link.id, in: parent.store)
     }
 
     /// The number of ancestors. A flatten that lacks only its last steps counts as urgent.
-    private static func depth(of info: ImageInfo, in images: Images) async throws(RBDError) -> Int {
-        info.header.flattened != nil ? .max : try await images.ancestors(from: info.header.parent, info.name).count
+    private static func depth(of info: ImageInfo, in store: ImageStore) async throws(RBDError) -> Int {
+        info.header.flattened != nil ? .max : try await store.ancestors(from: info.header.parent, info.name).count
     }
 
-    private static func flatten(_ id: String, in images: Images) async throws(RBDError) {
-        guard let name = try await images.name(of: id), let header = try await images.header(of: id, name),
+    private static func flatten(_ id: String, in store: ImageStore) async throws(RBDError) {
+        guard let name = try await store.name(of: id), let header = try await store.header(of: id, name),
             header.parent != nil || header.flattened != nil
         else { return }
-        try await images.pinned(name, toID: id).flatten(name)
+        try await CloneFlattener(store.pinned(name, toID: id)).flatten(name)
     }
 
     // MARK: Sweeping
@@ -99,30 +100,32 @@ package actor VolumeMaintenance {
     package func sweep() async {
         secondsUntilSweep = VolumeLimits.sweepSeconds
         do {
-            for images in try await index.places() {
-                do { try await sweep(images) } catch { retryLater("sweeping", error) }
+            for store in try await index.places() {
+                do { try await sweep(store) } catch { retryLater("sweeping", error) }
             }
         } catch { retryLater("sweeping", error) }
     }
 
-    private func sweep(_ images: Images) async throws {
-        let deleted = try await images.trash().filter(\.entry.isKeptForDependents).map { ($0.entry.name, $0.id, true) }
-        let named = try await images.identities().map { ($0.name, $0.id, false) }
+    private func sweep(_ store: ImageStore) async throws {
+        let deleted = try await ImageTrash(store).listEntries().filter(\.entry.isKeptForDependents).map {
+            ($0.entry.name, $0.id, true)
+        }
+        let named = try await store.identities().map { ($0.name, $0.id, false) }
         for (name, id, isDeleted) in deleted + named where !Task.isCancelled {
             do throws(RBDError) {
-                if isDeleted { try await VolumeImages(images).finishDeletion(ofID: id) }
-                guard let header = try await images.header(of: id, name), header.attachments.areRequired,
+                if isDeleted { try await VolumeImages(store).finishDeletion(ofID: id) }
+                guard let header = try await store.header(of: id, name), header.attachments.areRequired,
                     header.move == nil
                 else { continue }
                 let info = ImageInfo(name: name, id: id, header: header)
                 if !header.snapshots.isEmpty {
-                    try await VolumeImages(images).removeStaleSnapshots(of: info)
-                    try await VolumeImages(images).removeUnusedSnapshots(of: info)
+                    try await VolumeImages(store).removeStaleSnapshots(of: info)
+                    try await VolumeImages(store).removeUnusedSnapshots(of: info)
                 }
-                if !isDeleted, try await Self.depth(of: info, in: images) >= VolumeLimits.backgroundFlattenDepth,
-                    try await images.annotation(VolumeCreation.annotation, ofID: id, name) != nil
+                if !isDeleted, try await Self.depth(of: info, in: store) >= VolumeLimits.backgroundFlattenDepth,
+                    try await ImageMetadata(store).annotation(VolumeCreation.annotation, ofID: id, name) != nil
                 {
-                    enqueue(id, in: images)
+                    enqueue(id, in: store)
                 }
             } catch { retryLater("sweeping", error) }
         }

@@ -29,20 +29,20 @@ struct VolumeParameters: Sendable {
     }
 
     /// The images of `place`. Throws INVALID_ARGUMENT if a pool or the namespace does not exist.
-    func images(of cluster: any VolumeCluster) async throws -> Images {
+    func store(of cluster: any VolumeCluster) async throws -> ImageStore {
         let pools = try await cluster.poolNames().values
         for pool in [place.pool, dataPool ?? place.pool] where !pools.contains(pool) {
             throw RPCError(
                 .invalidArgument, "pool '\(ImageSpec.displayName(pool))' does not exist: see 'nacre pool ls'")
         }
         if !place.namespace.isEmpty {
-            let whole = try await cluster.images(ofPool: place.pool, namespace: "")
+            let whole = try await cluster.store(ofPool: place.pool, namespace: "")
             guard try await Namespaces(pool: whole.pool).list().contains(place.namespace) else {
                 throw RPCError(
                     .invalidArgument, "namespace '\(place)' does not exist: make it with 'rbd namespace create'")
             }
         }
-        return try await cluster.images(ofPool: place.pool, namespace: place.namespace)
+        return try await cluster.store(ofPool: place.pool, namespace: place.namespace)
     }
 }
 

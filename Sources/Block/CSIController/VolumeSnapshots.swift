@@ -10,11 +10,11 @@ struct VolumeSnapshots: Sendable {
 
     private var finder: VolumeFinder { VolumeFinder(index.cluster) }
 
-    func find(_ id: SnapshotID) async throws -> (images: Images, info: ImageInfo, snapshot: ImageSnapshot)? {
+    func find(_ id: SnapshotID) async throws -> (store: ImageStore, info: ImageInfo, snapshot: ImageSnapshot)? {
         guard let found = try await finder.locate(id.volume), let info = found.info,
             let snapshot = entry(of: id, in: info), !snapshot.isBeingRemoved
         else { return nil }
-        return (found.images, info, snapshot)
+        return (found.store, info, snapshot)
     }
 
     func create(_ id: SnapshotID) async throws -> VolumeSnapshot {
@@ -27,10 +27,10 @@ struct VolumeSnapshots: Sendable {
                 }
             }
         }
-        guard let (images, info, snapshot) = try await find(id) else {
+        guard let (store, info, snapshot) = try await find(id) else {
             throw RPCError(.aborted, "snapshot \(id) was removed meanwhile: try again")
         }
-        try await VolumeImages(images).removeStaleSnapshots(of: info)
+        try await VolumeImages(store).removeStaleSnapshots(of: info)
         return VolumeSnapshot(snapshot, of: id.volume)
     }
 
@@ -38,30 +38,32 @@ struct VolumeSnapshots: Sendable {
         if let other = try await index.snapshot(namedLike: id), try await find(other) != nil {
             throw RPCError(.alreadyExists, "volume \(other.volume) has a snapshot of this name: choose another name")
         }
-        let (images, info) = try await finder.image(of: id.volume)
-        if let old = entry(of: id, in: info), old.isBeingRemoved { try await images.removeSnapshot(old, of: info) }
+        let (store, info) = try await finder.image(of: id.volume)
+        if let old = entry(of: id, in: info), old.isBeingRemoved {
+            try await ImageSnapshots(store).removeSnapshot(old, of: info)
+        }
         let count = info.header.snapshots.count { !$0.isTemporary && $0.name != id.name }
         if let limit = info.header.snapshotLimit, count >= limit {
             throw RPCError(
-                .resourceExhausted, "image '\(images.displayName(info.name))' may have \(limit) snapshots: delete some")
+                .resourceExhausted, "image '\(store.displayName(info.name))' may have \(limit) snapshots: delete some")
         }
-        if let problem = try await index.cluster.quotaProblem(ofPool: images.poolID) {
+        if let problem = try await index.cluster.quotaProblem(ofPool: store.poolID) {
             throw RPCError(.resourceExhausted, problem)
         }
-        try await index.addPlace(of: images)
+        try await index.addPlace(of: store)
         try await index.add(id)
         // The snapshot gets its name only when all writers know it, so a repeated call never finds a torn one.
-        try await images.takeSealedSnapshots(of: [info], as: id.name)
+        try await AtomicSnapshots(store).takeSealedSnapshots(of: [info], as: id.name)
     }
 
     func delete(_ id: SnapshotID) async throws {
         if let found = try await finder.locate(id.volume) {
             if let info = found.info, let snapshot = entry(of: id, in: info) {
                 try await RPCError.translating(busy: snapshot.isProtected ? .failedPrecondition : .aborted) {
-                    try await found.images.removeSnapshot(snapshot, of: info)
+                    try await ImageSnapshots(found.store).removeSnapshot(snapshot, of: info)
                 }
             }
-            try await VolumeImages(found.images).finishDeletion(ofID: found.imageID)
+            try await VolumeImages(found.store).finishDeletion(ofID: found.imageID)
         }
         try await index.remove(id)
     }

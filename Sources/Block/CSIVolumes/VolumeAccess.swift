@@ -34,10 +34,10 @@ package struct ClusterVolumes: VolumeAccess {
 
     package func attached(_ id: VolumeID, as attachment: UInt64) async throws -> AttachedVolume? {
         try await RPCError.translating {
-            let (images, info) = try await finder.image(of: id)
+            let (store, info) = try await finder.image(of: id)
             guard let entry = info.header.attachments[attachment], !entry.isBeingRemoved else { return nil }
             return AttachedVolume(
-                spec: try ImageSpec(in: PoolSpec(parsing: images.pool.name.text), image: info.name),
+                spec: try ImageSpec(in: PoolSpec(parsing: store.pool.name.text), image: info.name),
                 size: info.header.size.rawValue, isReadOnly: entry.isReadOnly,
                 isUnformatted: info.header.unformatted != nil)
         }
@@ -59,13 +59,13 @@ package struct ClusterVolumes: VolumeAccess {
         of id: VolumeID, as attachment: UInt64, _ change: (UnformattedMark, ImageInfo) async throws -> Result
     ) async throws -> Result {
         try await RPCError.translating {
-            let (images, info) = try await finder.image(of: id)
+            let (store, info) = try await finder.image(of: id)
             guard info.header.attachments.allowWrites(of: attachment) else {
                 throw RPCError(
                     .failedPrecondition,
                     "attachment \(attachment) of volume \(id) may not write: attach the volume again")
             }
-            return try await change(UnformattedMark(images), info)
+            return try await change(UnformattedMark(store), info)
         }
     }
 }

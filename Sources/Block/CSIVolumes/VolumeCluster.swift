@@ -10,7 +10,7 @@ package protocol VolumeCluster: Sendable {
     func clusterID() async throws -> String
     func poolNames() async throws -> [PoolID: Name]
     /// The images of a pool, in a namespace that need not exist.
-    func images(ofPool name: Name, namespace: Name) async throws -> Images
+    func store(ofPool name: Name, namespace: Name) async throws -> ImageStore
     /// A message if the pool has reached its quota.
     func quotaProblem(ofPool id: PoolID) async throws -> String?
     /// How much more data a pool can store.
@@ -24,8 +24,8 @@ extension Cluster: VolumeCluster {
         Dictionary(uniqueKeysWithValues: try await pools().map { ($0.id, $0.name) })
     }
 
-    package func images(ofPool name: Name, namespace: Name) async throws -> Images {
-        Images(pool: try await pool(named: name, namespace: namespace))
+    package func store(ofPool name: Name, namespace: Name) async throws -> ImageStore {
+        ImageStore(pool: try await pool(named: name, namespace: namespace))
     }
 
     package func quotaProblem(ofPool id: PoolID) async throws -> String? {
@@ -46,12 +46,12 @@ extension Cluster: VolumeCluster {
 
 extension VolumeCluster {
     /// Nil if the pool has been deleted.
-    package func images(ofPoolID id: PoolID, namespace: Name) async throws -> Images? {
+    package func store(ofPoolID id: PoolID, namespace: Name) async throws -> ImageStore? {
         let names = try await poolNames()
         guard let known = names[id] ?? names.values.min() else { return nil }
-        let images = try await images(ofPool: known, namespace: namespace)
+        let store = try await store(ofPool: known, namespace: namespace)
         // This tells a deleted pool from one that is newer than our map.
-        do throws(RADOSError) { return try await images.images(in: id, namespace) } catch {
+        do throws(RADOSError) { return try await store.neighbour(id, namespace) } catch {
             guard error.errno == Errno.noEntry else { throw error }
             return nil
         }

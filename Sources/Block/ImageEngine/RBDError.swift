@@ -33,6 +33,10 @@ public struct RBDError: Error, Hashable, Sendable, CustomStringConvertible {
         )
     }
 
+    static func unreadable(_ subject: String, of image: String, _ error: any Error) -> RBDError {
+        RBDError(errno: Errno.inputOutput, "image '\(image)': \(subject) cannot be read: \(error)")
+    }
+
     package static func exists(_ image: String) -> RBDError {
         RBDError(errno: Errno.exists, "image '\(image)' already exists: choose another name or remove it first")
     }

@@ -21,19 +21,19 @@ package struct PoolMirror: Sendable {
         return mirror
     }
 
-    package var images: Images { local.images.acting(as: actor) }
-    package var directory: MirrorDirectory { MirrorDirectory(images) }
+    package var store: ImageStore { local.store.acting(as: actor) }
+    package var directory: MirrorDirectory { MirrorDirectory(store) }
     package var network: any SiteNetwork { sites.network }
 
     func mailbox(_ image: MirroredImage) -> StatusMailbox {
-        StatusMailbox(of: image.mirror.globalID, in: image.images)
+        StatusMailbox(of: image.mirror.globalID, in: image.store)
     }
 
     /// The mirrored images, by name.
     package func mirroredImages() async throws(RBDError) -> [MirroredImage] {
-        let (ids, images) = (try await directory.entries().keys.sorted { $0.description < $1.description }, images)
+        let (ids, store) = (try await directory.entries().keys.sorted { $0.description < $1.description }, store)
         let found = try await ids.concurrentMap { id async throws(RBDError) in
-            try await ListedImage(id, in: images).image
+            try await ListedImage(id, in: store).image
         }
         return found.compactMap(\.self).sorted { $0.info.name < $1.info.name }
     }
@@ -43,7 +43,7 @@ package struct PoolMirror: Sendable {
     package func requireMode() async throws(RBDError) -> MirrorMode {
         guard let mode = try await directory.mode() else {
             throw .invalid(
-                "'\(images.pool.name)' is not mirrored: run 'rbd mirror pool enable \(images.pool.name) image' first")
+                "'\(store.pool.name)' is not mirrored: run 'rbd mirror pool enable \(store.pool.name) image' first")
         }
         return mode
     }
@@ -53,22 +53,22 @@ package struct PoolMirror: Sendable {
         guard let link = try await network.link(), let peer = link.peer else {
             throw RBDError(
                 errno: Errno.notConnected,
-                "'\(images.pool.name)' has no peer: see 'rbd mirror pool peer bootstrap'")
+                "'\(store.pool.name)' has no peer: see 'rbd mirror pool peer bootstrap'")
         }
         return (link, peer)
     }
 
-    func newID() -> UniqueID { UniqueID(high: images.randomID(), low: images.randomID()) }
+    func newID() -> UniqueID { UniqueID(high: store.randomID(), low: store.randomID()) }
 
     func newRoundName() -> Name {
         ImageSnapshot.name(
-            for: .mirror, token: ImageNaming.hexadecimal(images.randomID()) + ImageNaming.hexadecimal(images.randomID())
+            for: .mirror, token: ImageNaming.hexadecimal(store.randomID()) + ImageNaming.hexadecimal(store.randomID())
         )
     }
 
     /// Waits. Throws if the task is cancelled, because that ends the wait early.
     func wait(_ time: Duration) async throws(RBDError) {
-        await images.pause(time)
+        await store.pause(time)
         guard !Task.isCancelled else { throw RBDError(errno: Errno.canceled, "the command was interrupted: repeat it") }
     }
 }

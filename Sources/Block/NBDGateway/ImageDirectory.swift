@@ -65,7 +65,7 @@ public final class ImageDirectory: ExportDirectory {
             // A gateway that refuses takeovers admits only one writable client. This is consistent with a second client
             // being refused at another gateway.
             let isAlone = user.yields && key.writer != nil
-            if isAlone { try await Images(pool: found.pool).dropDeadClients(of: found.info) }
+            if isAlone { try await ImageClients(ImageStore(pool: found.pool)).dropDeadClients(of: found.info) }
             let taken: @Sendable (ImageExport) async -> any Error = { export in await export.busyFailure }
             let disk = try await disks.use(key, refusal: isAlone ? taken : nil) { [self] in
                 try await open(found, key, for: peer)

@@ -66,7 +66,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
         (self.gateway, self.closed) = (gateway, closed)
         image.enableDelegatedCommands()
         image.useParentCache(gateway.parentCache)
-        image.objectLister = { images, info in try? await images.objectsToDiscard(of: info) }
+        image.objectLister = { store, info in try? await DataObjects(store).objectsToDiscard(of: info) }
         image.onClientRequest = { [weak self] in self?.respond($0) ?? ServedClients() }
         image.onLoss = { [weak self] in self?.handleLostOwnership() }
         // A newer connection of the device has replaced this one. If the device still uses this one, it reconnects with

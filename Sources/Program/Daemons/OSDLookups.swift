@@ -68,7 +68,7 @@ actor OSDLookups: CephLookups {
             case .detach(let clone, let parent, let snap, let mayChangeParent):
                 guard try await cluster.map().pools[clone.pool] != nil else { return .proceed }
                 let entry = ChildEntry(
-                    of: String(clone.name), in: Images(pool: try await Self.pool(of: clone, cluster)),
+                    of: String(clone.name), in: ImageStore(pool: try await Self.pool(of: clone, cluster)),
                     parentPool: parent.pool, header: parent.name, snap: snap)
                 // librbd treats ENOENT as success. The clone then stays registered, so librbd keeps its parent.
                 if try await entry.isNeededByClones() { return .failed(Errno.noEntry) }
@@ -77,13 +77,14 @@ actor OSDLookups: CephLookups {
                 return .proceed
             case .parentRelease(let header, let snap):
                 // A failure leaves a stale entry in the parent, which Nacre's commands remove.
-                try? await Images(pool: try await Self.pool(of: header, cluster)).detachForCephClient(
+                try? await ImageClones(ImageStore(pool: try await Self.pool(of: header, cluster))).detachForCephClient(
                     Self.imageID(of: header), releasing: snap)
                 return .proceed
             case .removal(let header):
                 let id = Self.imageID(of: header)
                 // A header that cannot be read can still be removed.
-                try? await Images(pool: try await Self.pool(of: header, cluster)).clearFormerNames(of: id, Name(id))
+                try? await FormerNames(ImageStore(pool: try await Self.pool(of: header, cluster))).clearFormerNames(
+                    of: id, Name(id))
                 return .proceed
             }
         } catch let error as RADOSError {
@@ -126,8 +127,8 @@ actor OSDLookups: CephLookups {
         guard let found = ImageNaming.image(ofData: locator.name) else { return nil }
         let pools = try await cluster.map().pools
         if let clusterContext = found.pool, pools[clusterContext] == nil, pools[locator.pool] != nil { return nil }
-        let images = Images(pool: try await pool(of: locator, cluster, found.pool))
-        return try await ImageObject(locator.name, number: found.number, in: locator.pool, ofImage: found.id, images)
+        let store = ImageStore(pool: try await pool(of: locator, cluster, found.pool))
+        return try await ImageObject(locator.name, number: found.number, in: locator.pool, ofImage: found.id, store)
     }
 
     private func checkVersions(at locator: CephLookup.ObjectLocator, _ cluster: Cluster) async throws

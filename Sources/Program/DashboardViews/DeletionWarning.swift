@@ -99,7 +99,7 @@ package enum DeletionWarning {
         let watchers = Array(try await images.watchers(of: info).prefix(4))
         guard !watchers.isEmpty else { return nil }
         return
-            "It is in use by \(await images.describeWatchers(watchers, ofHeader: info.id, info.name)): close it there first."
+            "It is in use by \(await ImageClients(images.store).describeWatchers(watchers, ofHeader: info.id, info.name)): close it there first."
     }
 
     private static func time(_ seconds: some BinaryInteger) -> String {

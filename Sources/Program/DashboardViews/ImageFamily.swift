@@ -25,7 +25,7 @@ struct ImageFamily {
     }
 
     func clones(of snap: SnapID? = nil) async throws -> [Relative] {
-        let children = try await images.entries(
+        let children = try await images.store.entries(
             of: info.headerObject, prefix: ImageNaming.children(of: snap), "the clones"
         ) {
             entry throws(WireError) in try ImageChild(decoding: entry.value)
@@ -37,7 +37,7 @@ struct ImageFamily {
                 return Relative(snapshot: snapshot)
             }
             // The entry may be left over from an interrupted command.
-            let parents = try await there.header(of: child.id, Name(child.id))?.parents ?? []
+            let parents = try await there.store.header(of: child.id, Name(child.id))?.parents ?? []
             return parents.contains { $0.id == info.id }
                 ? try await relative(child.id, in: there, snapshot: snapshot) : nil
         }.compactMap(\.self)
@@ -46,7 +46,7 @@ struct ImageFamily {
     private func relative(_ id: String, in images: Images, snapshot: Name?) async throws -> Relative {
         let name = try await images.name(of: id), trashed = name == nil ? try? await images.trashEntry(id).name : nil
         return Relative(
-            image: Name("\(images.pool.name)/\(name ?? trashed ?? Name(id))"), snapshot: snapshot,
+            image: Name("\(images.store.pool.name)/\(name ?? trashed ?? Name(id))"), snapshot: snapshot,
             isTrashed: trashed == nil ? nil : true)
     }
 

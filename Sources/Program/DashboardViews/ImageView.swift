@@ -94,7 +94,7 @@ private struct ImageParts {
     }
 
     func isNameTaken() async -> Reading<Bool> {
-        await viewer.read("image '\(spec)'") { try await images.storedClaim(spec.image) != nil }
+        await viewer.read("image '\(spec)'") { try await images.store.storedClaim(spec.image) != nil }
     }
 
     func users() async -> Reading<[ImageView.User]> {
@@ -110,7 +110,7 @@ private struct ImageParts {
 
     func mirror() async -> Reading<MirrorView.Image>? {
         let found = await read { info -> [MirrorView.Image] in
-            guard let image = MirroredImage(info, in: images) else { return [] }
+            guard let image = MirroredImage(info, in: images.store) else { return [] }
             return try await viewer.cluster.withMirror(in: spec.place) { try await $0.rows(of: [image]) }
         }
         return found.failure.map { Reading(found.value?.first, failure: $0) } ?? found.value?.first.map { Reading($0) }

@@ -37,7 +37,7 @@ package struct MirrorView: Report, Sendable {
 
     package init(for viewer: Viewer) async throws {
         let readings = try await viewer.readEachPool("the mirror", only: nil) { place, images -> [Pool] in
-            guard let mode = try await MirrorDirectory(images).mode() else { return [] }
+            guard let mode = try await MirrorDirectory(images.store).mode() else { return [] }
             return try await viewer.cluster.withMirror(in: place) { mirror in
                 let rows = try await mirror.rows(of: try await mirror.mirroredImages())
                 let status = Status(
@@ -66,7 +66,7 @@ extension PoolMirror {
         return statuses.sorted { rank($0) < rank($1) }.map { status in
             let (image, state) = (status.image, status.summary)
             return MirrorView.Image(
-                image: Name("\(image.images.pool.name)/\(image.info.name)"), role: "\(image.mirror.role)",
+                image: Name("\(image.store.pool.name)/\(image.info.name)"), role: "\(image.mirror.role)",
                 state: state.text, description: state.activity == .replaying ? "" : state.description,
                 lagSeconds: status.copiedTime.map { now - min(now, $0) })
         }

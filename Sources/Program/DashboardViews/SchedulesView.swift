@@ -47,7 +47,7 @@ package struct SchedulesView: Report, Sendable {
 
     private static func mirrorSchedules(in place: PoolSpec, _ images: Images) async throws -> [ScheduleRow] {
         var rows: [ScheduleRow] = []
-        for (id, schedules) in try await MirrorDirectory(images).schedules().sorted(by: { $0.0 < $1.0 }) {
+        for (id, schedules) in try await MirrorDirectory(images.store).schedules().sorted(by: { $0.0 < $1.0 }) {
             guard let subject = id.isEmpty ? .place : try await images.name(of: id).map(SnapshotSchedule.Subject.image)
             else { continue }
             rows += schedules.map { ScheduleRow(ScheduleTarget(place, subject), $0, keep: "") }

@@ -47,7 +47,7 @@ import Wire
     private func schedule(_ record: BackupScheduleRecord, among all: [BackupScheduleRecord] = []) throws
         -> BackupSchedule
     {
-        try BackupSchedule(record, among: all, in: images)
+        try BackupSchedule(record, among: all, in: images.store)
     }
 
     /// Simulates one pass of a service. Returns the backups that it has made.

@@ -26,7 +26,7 @@ final class MemoryVolumeCluster: VolumeCluster {
 
     func clusterID() -> String { String(repeating: "c", count: 36) }
     func poolNames() -> [PoolID: Name] { [pool.id: pool.name] }
-    func images(ofPool name: Name, namespace: Name) -> Images { images }
+    func store(ofPool name: Name, namespace: Name) -> ImageStore { images.store }
     func quotaProblem(ofPool id: PoolID) -> String? { nil }
     func availableBytes(inPool name: Name) -> UInt64 { 1 << 40 }
 }

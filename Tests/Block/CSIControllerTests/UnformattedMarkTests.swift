@@ -26,7 +26,7 @@ import Wire
     private func claim(as attachment: UInt64) async {
         let owner = ImageOwner(client: 7, name: "gateway", seat: Seat.attachment(attachment))
         let claimant = Claimant(owner, attachment: attachment, now: 1, hasEnded: { _ in false })
-        let end = await bench.images.takeOver(
+        let end = await TakeoverShell(bench.images.store).takeOver(
             id.identity.id, Takeover(claimant, cookie: 7, peers: []), isWanted: { true })
         #expect(end == .taken)
     }
@@ -44,7 +44,7 @@ import Wire
 
     @Test func copyOfAMirrorHasNoMark() async throws {
         let info = try await bench.images.info("a")
-        try await bench.images.changeHeader(of: info, info.header.stepsToDropAttachments)
+        try await bench.images.store.changeHeader(of: info, info.header.stepsToDropAttachments)
         #expect(try await !isMarked())
     }
 

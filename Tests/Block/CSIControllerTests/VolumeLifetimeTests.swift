@@ -24,7 +24,7 @@ import CSIController
     @Test(arguments: [false, true]) func scheduledSnapshotsDoNotKeepAVolume(hasSnapshot: Bool) async throws {
         let scheduled = try await images.createSnapshot(ImageSnapshot.name(for: 60), of: "a")
         let mark = KeyValue(ImageNaming.scheduledKey(scheduled.id), ImageNaming.number(60))
-        try await images.changeHeader(of: images.info("a"), [.setOmap(entries: [mark])])
+        try await images.store.changeHeader(of: images.info("a"), [.setOmap(entries: [mark])])
         let snapshot = hasSnapshot ? try await bench.snapshot(volume) : nil
         try await bench.delete(volume)
         #expect(bench.contents.isEmpty == !hasSnapshot)
@@ -37,7 +37,7 @@ import CSIController
         let snapshot = try await bench.snapshot(volume)
         try await bench.delete(volume)
         try await images.restore(try await images.trash()[0].id)
-        try await images.moveToTrash("a", keptUntil: images.now())
+        try await images.moveToTrash("a", keptUntil: images.store.now())
         try await bench.deleteSnapshot(snapshot)
         await bench.controller.maintenance.sweep()
         #expect(try await images.trash().count == 1)

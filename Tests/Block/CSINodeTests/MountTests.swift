@@ -6,7 +6,7 @@ import KernelMapping
 import Testing
 
 @Suite struct MountTests {
-    @Test func optionsAreDivided() throws {
+    @Test func optionsSplitIntoFlagsAndData() throws {
         let flags = try MountFlags(["ro,relatime", "discard", "noatime,rw,nosuid", "context=\"s0:c1,c2\"", "bind"])
         #expect(flags.bits == MS_NOATIME | MS_NOSUID && flags.readOnly(if: true).isReadOnly)
         #expect(flags.data(for: .ext4) == "discard,context=\"s0:c1,c2\",bind")

@@ -40,7 +40,7 @@ import Testing
         #expect(probed == [0, 1, 0, 1])
     }
 
-    @Test func successLetsAllFollowInOrder() {
+    @Test func successfulProbeReleasesWaitingChangesInOrder() {
         var wait = waiting((0..<20).map { $0 % 2..<$0 % 2 + 1 })
         var (running, done) = ([wait.probe()].compactMap(\.self), [Int]())
         while let entry = running.popLast() {

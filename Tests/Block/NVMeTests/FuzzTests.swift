@@ -45,7 +45,7 @@ import Wire
         return answers + queue.send(Array(rest))
     }
 
-    @Test func randomCommandsAndEvents() {
+    @Test func randomCommandsReleaseBudgetAndCloseOnce() {
         var random = Seeded("NVMe commands")
         var (statuses, terminations) = (Set<Int>(), Set<Int>())
         for _ in 0..<max(200, Seeded.rounds(200)) {
@@ -91,7 +91,7 @@ import Wire
         #expect(statuses.count >= 10 && terminations.count >= 2)
     }
 
-    @Test func randomHandshakes() {
+    @Test func damagedHandshakesReleaseBudget() {
         var random = Seeded("NVMe handshakes")
         for _ in 0..<Seeded.rounds(500) {
             let budget = ByteBudget(), queue = TestQueue(budget, hasDigests: random.oneIn(2), initializes: false)

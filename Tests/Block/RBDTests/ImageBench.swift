@@ -75,3 +75,12 @@ extension ImageInfo {
         return info
     }
 }
+
+extension Images {
+    /// Registers a session in the image's header, as opening the image does.
+    func watch(_ name: Name, at snapshot: Name? = nil, cookie: UInt64, as record: Bytes? = nil) async throws(RBDError)
+        -> (ImageInfo, ImageSnapshot?)
+    {
+        try await SessionRegistry(store).watch(name, at: snapshot, cookie: cookie, as: record)
+    }
+}

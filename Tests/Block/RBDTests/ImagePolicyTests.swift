@@ -82,7 +82,7 @@ import Wire
         func message(_ role: ImageMirror.Role, _ actor: ImageActor) -> String {
             info.header.mirror = ImageMirror(globalID: UniqueID(high: 1, low: 2), role: role, term: 1)
             info.header.mirror?.worker = 7
-            do { try images.acting(as: actor).require(.write, on: info) } catch { return error.description }
+            do { try images.store.acting(as: actor).require(.write, on: info) } catch { return error.description }
             return "allowed"
         }
         #expect(message(.secondary, .mirrorWorker(7)) == "allowed")
@@ -97,8 +97,8 @@ import Wire
     @Test func onlyCreatorSeesIncompleteImage() async throws {
         let images = ImageBench().images
         var isVisible: [Bool] = []
-        try await images.importImage("x", size: ByteCount(1), options: ImageOptions()) { creator in
-            for viewer in [creator, images, images.acting(as: .creator(id: "other"))] {
+        try await ImageCreator(images.store).importImage("x", size: ByteCount(1), options: ImageOptions()) { creator in
+            for viewer in [creator, images.store, images.store.acting(as: .creator(id: "other"))] {
                 isVisible.append((try? await viewer.info("x")) != nil)
             }
         }

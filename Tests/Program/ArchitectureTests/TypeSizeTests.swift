@@ -6,7 +6,6 @@ import Testing
 
     /// The types above the limit, by area and name. Lower a ceiling when its type shrinks, and never raise one.
     private static let ceilings = [
-        "Block/Images": 2800,
         "OSD/ObjectStore": 2200,
         "Block/Image": 2050,
         "Monitor/MonitorCore": 1950,

@@ -31,7 +31,7 @@ struct ClusterAccess {
             )
         }
         let images = try await connection.cluster.images(in: place)
-        if let reason = await images.pool.level.refusal(of: .attachments, subject: "a volume") {
+        if let reason = await images.store.pool.level.refusal(of: .attachments, subject: "a volume") {
             throw CommandError(errno: EOPNOTSUPP, reason)
         }
         let list: MonitorList = try await connection.silent.report("mon dump")

@@ -82,7 +82,7 @@ struct AttachmentCommand: AsyncParsableCommand {
                 throw CommandError(errno: EINVAL, "'\(Text.short(arguments[0]))' is an NVMe host: put --nvme before it")
             }
             try await clientOptions.images(in: spec.place) { images in
-                let added = try await AttachmentRegistry(images).addAttachment(
+                let added = try await AttachmentRegistry(images.store).addAttachment(
                     for: Name(arguments[0]), isReadOnly: readOnly, options: options, to: spec.image)
                 clientOptions.output.show(AttachmentRow(added), as: XMLNames("attachment")) { "\($0.number)" }
             }

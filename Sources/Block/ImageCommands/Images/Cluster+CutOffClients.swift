@@ -7,13 +7,13 @@ import Wire
 extension Cluster {
     /// The clients of an image whose keys cannot follow its migration, for a message. Nil if there are none.
     func clientsCutOff(byMigrationOf name: Name, in images: Images) async throws -> String? {
-        guard let (source, old) = try? await images.leading(to: name), let move = old.header.move, move.isOld,
+        guard let (source, old) = try? await images.store.leading(to: name), let move = old.header.move, move.isOld,
             let (target, new) = try await source.image(at: move.other)
         else { return nil }
         let watchers = try await source.watchers(of: old)
         guard !watchers.isEmpty else { return nil }
-        func object(_ name: ObjectName, in images: Images, pool: PoolID? = nil) -> AccessQuery.Object {
-            AccessQuery.Object(pool: (pool ?? images.poolID).rawValue, namespace: images.namespace, name: "\(name)")
+        func object(_ name: ObjectName, in store: ImageStore, pool: PoolID? = nil) -> AccessQuery.Object {
+            AccessQuery.Object(pool: (pool ?? store.poolID).rawValue, namespace: store.namespace, name: "\(name)")
         }
         let query = AccessQuery(
             clients: watchers.map(\.name), present: object(old.headerObject, in: source),
@@ -28,7 +28,8 @@ extension Cluster {
         for client in try [AccessQuery.Client](json: reply.output) {
             let own = watchers.filter { $0.name == client.name }
             descriptions.append(
-                "\(await source.describeWatchers(own, ofHeader: old.id, old.name)), with the key \(client.entity)")
+                "\(await ImageClients(source).describeWatchers(own, ofHeader: old.id, old.name)), with the key \(client.entity)"
+            )
         }
         return descriptions.isEmpty ? nil : descriptions.joined(separator: "; ")
     }

@@ -43,7 +43,7 @@ struct CopyOptions: ParsableArguments, TargetArguments {
                         try await ImageImport.withImporter(
                             DiffImporter(target.image, in: pool, as: creator.actor, isNew: true, grain: grain)
                         ) { [history] importer in try await history.read(report) { try await importer.take($0) } }
-                        try await creator.setMetadata(metadata, of: target.image)
+                        try await Images(creator).setMetadata(metadata, of: target.image)
                     }
                 }
             }

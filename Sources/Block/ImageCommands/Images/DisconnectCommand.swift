@@ -30,7 +30,9 @@ extension Images {
         of info: ImageInfo, at snapshot: ImageSnapshot? = nil,
         where isMeant: (ServedClients.Client) -> Bool = { _ in true }
     ) async -> String? {
-        let sessions = ((try? await servedClients(of: info)) ?? []).filter { $0.snapshot == snapshot?.id }
+        let sessions = ((try? await ImageClients(store).servedClients(of: info)) ?? []).filter {
+            $0.snapshot == snapshot?.id
+        }
         let names = sessions.flatMap(\.clients).filter(isMeant).map { ImageSpec.displayName($0.name) }.sorted()
         return names.isEmpty ? nil : names.prefix(8).joined(separator: ", ") + (names.count > 8 ? " and others" : "")
     }

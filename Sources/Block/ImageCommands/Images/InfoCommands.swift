@@ -295,7 +295,7 @@ private struct RollbackReport: Codable {
     var command: String
 
     init?(of info: ImageInfo, in images: Images) {
-        guard let rollback = UnfinishedRollback(of: info, in: images) else { return nil }
+        guard let rollback = UnfinishedRollback(of: info, in: images.store) else { return nil }
         (target, command) = (rollback.target, rollback.command)
     }
 

@@ -149,7 +149,7 @@ extension SnapshotCommand {
                     if found.isProtected { try await images.protectSnapshot(found, of: info, false) }
                     // A hidden snapshot is removed automatically with its last clone.
                     let (_, now) = try await cluster.find(image)
-                    guard now.id == info.id else { throw RBDError.replaced(images.displayName(info.name)) }
+                    guard now.id == info.id else { throw RBDError.replaced(images.store.displayName(info.name)) }
                     guard let left = now.header.snapshots.first(where: { $0.id == found.id }) else { return }
                     try await images.removeSnapshot(left, of: now)
                 }

@@ -55,7 +55,9 @@ extension Cluster {
     func mirroredLocations(in pool: Name) async throws -> [PoolSpec] {
         var locations: [PoolSpec] = []
         for location in try await poolAndNamespaces(in: pool) {
-            if try await MirrorDirectory(try await images(in: location)).mode() != nil { locations.append(location) }
+            if try await MirrorDirectory(try await images(in: location).store).mode() != nil {
+                locations.append(location)
+            }
         }
         return locations
     }

@@ -61,7 +61,7 @@ struct MirrorImageCommand: AsyncParsableCommand {
         func run() async throws {
             let spec = try target.imageSpec
             try await clientOptions.runMirrorCommand(in: spec.place) { mirror in
-                let statuses = try await mirror.statuses(of: [try await MirroredImage(spec.image, in: mirror.images)])
+                let statuses = try await mirror.statuses(of: [try await MirroredImage(spec.image, in: mirror.store)])
                 let report = MirrorImageReport(statuses[0], peer: try await mirror.network.link(.voters)?.peer)
                 clientOptions.output.show(report, as: XMLNames("image"), plain: \.text)
             }
@@ -108,7 +108,7 @@ struct MirrorImageCommand: AsyncParsableCommand {
         func run() async throws {
             let spec = try target.imageSpec
             try await clientOptions.runMirrorCommand(in: spec.place) { mirror in
-                let image = try await MirroredImage(spec.image, in: mirror.images)
+                let image = try await MirroredImage(spec.image, in: mirror.store)
                 if let failure = try await promotion.promote([image], of: mirror).first { throw failure }
             }
             clientOptions.output.show(line: "Image promoted to primary")

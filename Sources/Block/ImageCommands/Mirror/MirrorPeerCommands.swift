@@ -86,7 +86,7 @@ struct MirrorPeerCommand: AsyncParsableCommand {
             try await clientOptions.rbd { cluster in
                 try await cluster.withMirror(in: location) { mirror in
                     try await mirror.removePeer(positionals[0], siteIsOff: siteIsOff) {
-                        try await cluster.removeTokenKeys(of: mirror.images.poolID)
+                        try await cluster.removeTokenKeys(of: mirror.store.poolID)
                     }
                 }
             }

@@ -59,7 +59,7 @@ struct MirrorPoolCommand: AsyncParsableCommand {
                 try await cluster.withMirror(in: location) { mirror in
                     try await mirror.disable()
                     if location.namespace.isEmpty, try await mirror.network.link() != nil {
-                        try await cluster.removeTokenKeys(of: mirror.images.poolID)
+                        try await cluster.removeTokenKeys(of: mirror.store.poolID)
                         _ = try await mirror.network.send(.removeLink, to: nil)
                     }
                 }
@@ -272,11 +272,14 @@ struct MirrorPoolCommand: AsyncParsableCommand {
 
     /// The mode `pool` does not cover the namespaces, which is easy to miss.
     private static func warnOfUnmirroredNamespaces(of pool: PoolSpec, _ cluster: Cluster) async throws {
-        guard pool.namespace.isEmpty, try await MirrorDirectory(try await cluster.images(in: pool)).mode() == .pool
+        guard pool.namespace.isEmpty,
+            try await MirrorDirectory(try await cluster.images(in: pool).store).mode() == .pool
         else { return }
         for location: PoolSpec in try await cluster.poolAndNamespaces(in: pool.pool) {
             let images = try await cluster.images(in: location)
-            guard try await MirrorDirectory(images).mode() == nil, try await !images.list().isEmpty else { continue }
+            guard try await MirrorDirectory(images.store).mode() == nil, try await !images.list().isEmpty else {
+                continue
+            }
             Notice.printMessage(
                 "the images of '\(location)' are not mirrored: run 'rbd mirror pool enable \(location) pool' at both sites"
             )

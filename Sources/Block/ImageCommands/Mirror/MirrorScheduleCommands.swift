@@ -73,7 +73,7 @@ struct MirrorScheduleCommand: ScheduleCommand {
             let rows = try await cluster.findMirrored(in: scope, isAlone: !isRecursive) { mirror, poolSpec, image in
                 var rows: [ScheduleListRow] = []
                 for (id, schedules) in try await mirror.directory.schedules() {
-                    let name = id.isEmpty ? nil : try await mirror.images.name(of: id)
+                    let name = id.isEmpty ? nil : try await mirror.store.name(of: id)
                     guard id.isEmpty == (name == nil), name == image || isRecursive && image == nil else { continue }
                     rows.append(ScheduleListRow(poolSpec, image: name ?? "-", schedules))
                 }
@@ -124,7 +124,7 @@ extension Cluster {
         try await withMirror(in: scope.poolSpec) { mirror in
             try await mirror.requireMode()
             var id = ""
-            if case .image(let name) = scope.subject { id = try await MirroredImage(name, in: mirror.images).info.id }
+            if case .image(let name) = scope.subject { id = try await MirroredImage(name, in: mirror.store).info.id }
             try await mirror.directory.changeSchedules(of: id) { all throws(RBDError) in try body(&all) }
         }
     }
@@ -135,12 +135,12 @@ extension Cluster {
     ) async throws -> [Found] {
         let image: Name? = if case .image(let name)? = scope?.subject { name } else { nil }
         let poolSpecs = try await collectPerNamespace(in: scope?.poolSpec, isAlone: isAlone || image != nil) { images in
-            try await MirrorDirectory(images).mode().map { [$0] } ?? []
+            try await MirrorDirectory(images.store).mode().map { [$0] } ?? []
         }
         var found: [Found] = []
         for (poolSpec, modes) in poolSpecs where !modes.isEmpty {
             found += try await withMirror(in: poolSpec) { mirror in
-                if let image { _ = try await MirroredImage(image, in: mirror.images) }
+                if let image { _ = try await MirroredImage(image, in: mirror.store) }
                 return try await body(mirror, poolSpec, image)
             }
         }

@@ -25,7 +25,7 @@ extension Cluster {
     func createToken(of mirror: PoolMirror, named siteName: String?, _ options: ClientOptions) async throws -> SiteToken
     {
         try await mirror.enable(try await mirror.directory.mode() ?? .image, siteName: siteName)
-        let (pool, name) = (mirror.images.poolID, mirror.images.pool.name.text)
+        let (pool, name) = (mirror.store.poolID, mirror.store.pool.name.text)
         let commands: [MirrorRequest.Command] = [.voters, .setPeer, .setWitness]
         let monitor =
             (["profile rbd-mirror-peer"] + commands.map { "allow command '\($0.rawValue)' with poolid=\(pool)" })

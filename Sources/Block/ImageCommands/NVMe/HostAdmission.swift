@@ -41,10 +41,10 @@ struct HostAdmission: Sendable {
         if known.disks.count.isMultiple(of: Self.sweepInterval) { try await makeRoom(among: known.disks) }
         let attachment =
             if let snapshot = spec.snapshot {
-                try await AttachmentRegistry(named).addAttachment(
+                try await AttachmentRegistry(named.store).addAttachment(
                     for: Name(host), toSnapshot: snapshot, options: options, of: spec.image)
             } else {
-                try await AttachmentRegistry(named).addAttachment(
+                try await AttachmentRegistry(named.store).addAttachment(
                     for: Name(host), isReadOnly: isReadOnly, options: options, to: spec.image)
             }
         let record = try await NVMeDisk(attachment, of: info, in: images, cluster)

@@ -43,7 +43,7 @@ enum ImageImport {
         let options = try request.options(like: found.model(order: request.order))
         // The first diff contains the size.
         try await createAndFillImage(name, pool, ImageLimits.size.lowerBound, options) { [metadata] creator in
-            try await creator.setMetadata(metadata, of: name)
+            try await Images(creator).setMetadata(metadata, of: name)
             try await withImporter(DiffImporter(name, in: pool, as: creator.actor, isNew: true, grain: grain)) {
                 importer in
                 while true {
@@ -127,12 +127,13 @@ enum ImageImport {
     }
 
     /// Creates an image that becomes visible only after `body` has written it. `body` must write as the actor of the
-    /// `Images` passed to it.
+    /// `ImageStore` passed to it.
     static func createAndFillImage(
         _ name: Name, _ pool: RADOSPool, _ size: ByteCount, _ layout: ImageOptions,
-        _ body: (Images) async throws -> Void
+        _ body: (ImageStore) async throws -> Void
     ) async throws {
-        try await Images(pool: pool).importImage(name, size: size, options: layout) { creator async throws(RBDError) in
+        try await ImageCreator(ImageStore(pool: pool)).importImage(name, size: size, options: layout) {
+            creator async throws(RBDError) in
             do { try await body(creator) } catch {
                 let failure = CommandError(error)
                 throw RBDError(errno: failure.errno, failure.description)

@@ -24,7 +24,7 @@ enum RawImport {
                 }
                 return try await copy(source, to: writer, grain, report)
             }
-            if source.size == nil { try await creator.setSizeOfImport(ByteCount(end), name) }
+            if source.size == nil { try await ImageCreator(creator).setSizeOfImport(ByteCount(end), name) }
         }
     }
 

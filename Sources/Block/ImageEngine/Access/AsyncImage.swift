@@ -107,10 +107,10 @@ extension AsyncImage {
         _ body: (AsyncImage) async throws -> Result
     ) async throws -> Result {
         // They may have been renamed since.
-        let images = Images(pool: pool), name = try await images.name(of: info.id) ?? info.name
+        let store = ImageStore(pool: pool), name = try await store.name(of: info.id) ?? info.name
         let present =
             snapshot == nil
-            ? nil : try await images.header(of: info.id, name)?.snapshots.first { $0.id == snapshot?.id }
+            ? nil : try await store.header(of: info.id, name)?.snapshots.first { $0.id == snapshot?.id }
         return try await with(name, at: (present ?? snapshot)?.name, in: pool, as: actor) { image in
             try image.expect(info)
             guard image.image.openedSnapshot == snapshot?.id else { throw RBDError.replaced(image.label) }

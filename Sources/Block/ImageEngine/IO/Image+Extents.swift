@@ -42,9 +42,9 @@ extension Image {
     /// The ranges of an object that match the query.
     private func extents(_ query: ImageQuery, _ output: Bytes) throws(WireError) -> [DepthExtent] {
         // The result may be a combination of several replies.
-        var isPutTogether = layering != nil
-        if case .hasChanged = query { isPutTogether = true }
-        guard !isPutTogether else { return try DepthExtent.decode(output) }
+        var isCombined = layering != nil
+        if case .hasChanged = query { isCombined = true }
+        guard !isCombined else { return try DepthExtent.decode(output) }
         return try ObjectExtents.decode(output).map { DepthExtent(range: $0, depth: 1) }
     }
 

@@ -7,7 +7,6 @@ extension Image {
         guard !tracker.watch.isClosing else { return }
         var statistics = statistics
         statistics.snapshot = snapshot?.id
-        let step = ObjectOperation.acknowledge(notification: number, cookie: cookie, payload: statistics.encoded)
-        submit(.acknowledge, [step])
+        acknowledge(number, statistics.encoded)
     }
 }

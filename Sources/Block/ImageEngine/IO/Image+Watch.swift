@@ -100,7 +100,7 @@ extension Image {
             markRemoved()
         } else if errno == Errno.blocklisted {
             handleBlocklisting()
-            failHeldBack(Errno.blocklisted)
+            failDelayedByHold(Errno.blocklisted)
         } else if errno == 0, outputs.count < ImageHeader.steps.count || outputs.contains(where: \.isEmpty) {
             // The request created the watch. But the reply to a resent request lacks the read results, so read the
             // header again.
@@ -117,7 +117,7 @@ extension Image {
     func markRemoved() {
         guard tracker.markRemoved() else { return }
         startNewGeneration()
-        failHeldBack(Errno.noEntry)
+        failDelayedByHold(Errno.noEntry)
         resumeAfterTakeover()
         replyToNotices()
         if !tracker.watch.isClosing { objects.imageRemoved() }

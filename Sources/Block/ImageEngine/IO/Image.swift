@@ -86,7 +86,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         layout = info.header.layout
         size = (snapshot?.size ?? info.header.size).rawValue
         prefix = Array(info.header.objectPrefix.utf8)
-        headerName = ImageNaming.header(info.id)
+        headerName = info.headerObject
         self.cookie = cookie
         lastRollback = info.header.lastRollback
         overlaps = info.header.overlaps
@@ -331,7 +331,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     }
 
     /// Fails the requests that a hold has delayed, because the header can no longer report the end of the hold.
-    func failHeldBack(_ errno: Int32) {
+    func failDelayedByHold(_ errno: Int32) {
         guard tracker.hold.holder != nil, !isPumping else { return }
         let waiting = takeUnstartedRequests()
         guard !waiting.isEmpty else { return }

@@ -25,7 +25,7 @@ public protocol ImageObjects: AnyObject {
     func imageRemoved()
     /// Called when the watch was removed, or its removal failed. Nothing more is submitted.
     func closed()
-    /// The first change is waiting, so the image must be taken over (`Images.takeOver`). Ends in `Image.takeoverEnded`.
+    /// The first change is waiting, so the image must be taken over (`TakeoverShell`). Ends in `Image.takeoverEnded`.
     func takeOver()
     /// Reports a change of owner that matters to the user of this image.
     func ownership(_ event: OwnershipEvent)

@@ -28,13 +28,19 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         /// The data pool, if it differs from the image's pool.
         var data: RADOSPool?
         var ancestorPools: [RADOSPool]
+
+        /// Removes the watch of an image that will not be used after all.
+        func unwatch() async {
+            await SessionRegistry(ImageStore(pool: pool)).unwatch(info, cookie: cookie, atSnapshot: snapshot != nil)
+        }
     }
     private let lockedBacking: Mutex<Backing>
     var backing: Backing { lockedBacking.withLock { $0 } }
     /// The image as it was when it was opened.
     public var info: ImageInfo { backing.info }
     /// The images in the same pool and namespace.
-    public var images: Images { Images(pool: connection) }
+    public var images: Images { Images(store) }
+    package var store: ImageStore { ImageStore(pool: connection) }
     /// The image's pool, through the connection's own client instance.
     public var connection: RADOSPool { backing.connection }
     private var pool: RADOSPool { backing.pool }
@@ -83,7 +89,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     /// Called on the loop when the size, the ownership or the attachments may have changed, or the image is gone.
     package var onStateChange: (() -> Void)?
     /// Lists the data objects of the image; nil if that is not worthwhile. Without it, every discard is sent.
-    package var objectLister: (@Sendable (Images, ImageInfo) async -> [UInt64]?)?
+    package var objectLister: (@Sendable (ImageStore, ImageInfo) async -> [UInt64]?)?
     /// The Ceph client that most recently announced that it took the image.
     private var announcedOwner: UInt64?
     /// Set once a mirrored image has needed a vote.
@@ -111,9 +117,11 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         let opened = try await resolveAndWatch(
             name, at: snapshot, in: pool, cookie: cookie, as: handleRecord, by: user.actor)
         if user.yields, user.checksForUsers, opened.snapshot == nil {
-            let images = Images(pool: opened.connection)
-            do throws(RBDError) { try await images.requireNoUsers(of: opened.info, but: cookie, for: user) } catch {
-                await Images(pool: opened.pool).unwatch(opened.info, cookie: cookie, atSnapshot: snapshot != nil)
+            let store = ImageStore(pool: opened.connection)
+            do throws(RBDError) {
+                try await ImageClients(store).requireNoUsers(of: opened.info, but: cookie, for: user)
+            } catch {
+                await opened.unwatch()
                 throw error
             }
         }
@@ -122,9 +130,9 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
                 ImageSession(opened, for: user, report: report, receiver: receiver)
             }.get()
         } catch {
-            let images = Images(pool: opened.pool)
-            await images.unwatch(opened.info, cookie: cookie, atSnapshot: snapshot != nil)
-            throw RBDError(errno: Errno.timedOut, "image '\(images.displayName(name))' cannot be opened: \(error)")
+            await opened.unwatch()
+            let label = ImageStore(pool: opened.pool).displayName(name)
+            throw RBDError(errno: Errno.timedOut, "image '\(label)' cannot be opened: \(error)")
         }
     }
 
@@ -139,15 +147,16 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
             let leading = try await resolveImage(to: name, in: pool, as: actor)
             (connection, name) = (leading.0, leading.1.name)
         }
-        let images = Images(pool: connection.forInstance(cookie)).acting(as: actor)
-        let (info, found) = try await images.watch(name, at: snapshot, cookie: cookie, as: handleRecord.encoded)
+        let store = ImageStore(pool: connection.forInstance(cookie)).acting(as: actor)
+        let (info, found) = try await SessionRegistry(store).watch(
+            name, at: snapshot, cookie: cookie, as: handleRecord.encoded)
         do {
             if info.header.move != nil, snapshot == nil {
                 let (other, leading) = try await resolveImage(to: name, in: connection, as: actor)
                 // The new image may have just taken the name. Only its id distinguishes it from the old one, whose data
                 // is being removed.
                 if leading.id != info.id {
-                    await images.unwatch(info, cookie: cookie, atSnapshot: snapshot != nil)
+                    await SessionRegistry(store).unwatch(info, cookie: cookie, atSnapshot: snapshot != nil)
                     return try await resolveAndWatch(
                         leading.name, at: nil, in: other, cookie: cookie, as: handleRecord, by: actor)
                 }
@@ -168,9 +177,9 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
                 connection: connection, data: data,
                 ancestorPools: ancestorPools)
         } catch {
-            await images.unwatch(info, cookie: cookie, atSnapshot: snapshot != nil)
+            await SessionRegistry(store).unwatch(info, cookie: cookie, atSnapshot: snapshot != nil)
             if let error = error as? RBDError { throw error }
-            throw RBDError(errno: Errno.timedOut, "image '\(images.displayName(name))' cannot be opened: \(error)")
+            throw RBDError(errno: Errno.timedOut, "image '\(store.displayName(name))' cannot be opened: \(error)")
         }
     }
 
@@ -203,7 +212,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         channel = opened.pool.channel(for: receiver)
         dataChannel = opened.data?.channel(for: receiver)
         layers = opened.ancestorPools.map { $0.channel(for: receiver) }
-        channel.listen(cookie: cookie, on: ImageNaming.header(opened.info.id)) { [weak self] event in
+        channel.listen(cookie: cookie, on: opened.info.headerObject) { [weak self] event in
             self?.handleWatchUpdate(event)
         }
         attachParentCache()
@@ -222,7 +231,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         cachedLayers = CachedLayers(of: self, cache: parentCache, receiver: receiver(self))
     }
 
-    private static var now: UInt64 { UInt64(Images.systemTime().seconds) }
+    private static var now: UInt64 { UInt64(ImageStore.systemTime().seconds) }
     private static var period: TimeAmount { .milliseconds(Int64(ImageLimits.renewalMilliseconds)) }
 
     /// All images of a connection renew their watches at the same moment, so that the daemons wake up once for all of
@@ -268,7 +277,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     /// clients may then continue in a new session.
     package func hasOutlastedBlockedAddress() async -> Bool {
         guard await isShutOut(), (try? await loop.submit { [self] in wasAddressBlocked }.get()) == true,
-            let header = try? await images.header(of: info.id, info.name),
+            let header = try? await store.header(of: info.id, info.name),
             header.lastRollback == info.header.lastRollback
         else { return false }
         return await !connection.isBlocklisted(cookie)
@@ -363,7 +372,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
             if hasEnded { promise.succeed(()) } else { image.close(leftAt: leftAt, wasDropped: wasDropped) }
             return promise.futureResult
         }.get()
-        if !user.seat.isEmpty, tookLeave { try? await images.forget(cookie, ofHeader: info.id, info.name) }
+        if !user.seat.isEmpty, tookLeave { try? await FormerNames(store).forget(cookie, ofHeader: info.id, info.name) }
         // A blocklisted client instance cannot update the header, so the connection's own instance records the close.
         if !user.seat.isEmpty, await checkWhetherDisplaced() == true {
             let key = ImageNaming.displacedKey(user.seat)
@@ -374,7 +383,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
                     .tryWhenFull, .assertExists, .compareOmap(key: key, expected: ImageNaming.number(0)),
                     .setOmap(entries: [KeyValue(key, ImageNaming.number(Self.now))]),
                 ]
-            _ = try? await connection.perform(steps, on: ImageNaming.header(info.id))
+            _ = try? await connection.perform(steps, on: info.headerObject)
         }
     }
 
@@ -417,9 +426,9 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         onStateChange?()
         guard event == .shutOut else { return report(event) }
         // Only another client instance can ask who has the image now.
-        let (images, info, own) = (Images(pool: connection), info, image.tracker.ownership.ownEntry)
+        let (store, info, own) = (ImageStore(pool: connection), info, image.tracker.ownership.ownEntry)
         let found = loop.makeFutureWithTask { [connection, cookie] in
-            let header = try? await images.header(of: info.id, info.name)
+            let header = try? await store.header(of: info.id, info.name)
             var isListed = await connection.isBlocklisted(cookie)
             if !isListed, header != nil {
                 _ = await connection.hasNewestMap()
@@ -451,16 +460,18 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     public func takeOver() {
         let peers = users.present
         let (claimant, host, opened) = (makeClaimant(), user.pathHost, info)
-        let (images, id, cookie, loop) = (Images(pool: pool), info.id, cookie, loop)
+        let (store, id, cookie, loop) = (ImageStore(pool: pool), info.id, cookie, loop)
         Task { [weak self] in
             var former: ImageOwner?
             let end: Takeover.End
             if let host {
-                end = await PathTakeoverShell(images, opened, cookie: cookie).takeOver(
+                end = await PathTakeoverShell(store, opened, cookie: cookie).takeOver(
                     as: claimant, peers: peers, for: host)
             } else {
                 let takeover = Takeover(claimant, cookie: cookie, peers: peers)
-                end = await images.takeOver(id, takeover, former: { former = $0 }) { [weak self] in self != nil }
+                end = await TakeoverShell(store).takeOver(id, takeover, former: { former = $0 }) { [weak self] in
+                    self != nil
+                }
             }
             loop.execute { [weak self, former] in
                 // The image may have been moved or reopened in the meantime.
@@ -482,7 +493,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
             guard image.endHold(by: holder) else { return }
             // Remove the expired hold from the header. Otherwise, the next client that opens the image would wait for
             // the same timeout.
-            let (connection, header) = (self.connection, ImageNaming.header(self.info.id))
+            let (connection, header) = (self.connection, self.info.headerObject)
             Task {
                 _ = try? await connection.perform(
                     [.compareOmap(key: ImageNaming.hold, expected: holder), .removeOmap(keys: [ImageNaming.hold])],
@@ -506,7 +517,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         guard let objectLister else { return }
         let (opened, loop) = (backing, loop)
         Task { [weak self] in
-            guard let numbers = await objectLister(Images(pool: opened.connection), opened.info) else { return }
+            guard let numbers = await objectLister(ImageStore(pool: opened.connection), opened.info) else { return }
             loop.execute { [weak self] in
                 guard let self, info.id == opened.info.id, cookie == opened.cookie else { return }
                 image.handleObjectListing(numbers, by: listing)

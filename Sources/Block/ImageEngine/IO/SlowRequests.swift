@@ -97,32 +97,6 @@ extension Image {
     /// Handles a notification that asks for the slowest requests.
     public func slowRequestsWanted(notification number: UInt64) {
         guard !tracker.watch.isClosing else { return }
-        submit(
-            .acknowledge,
-            [.acknowledge(notification: number, cookie: cookie, payload: SlowRequest.encode(slowRequests()))])
-    }
-}
-
-extension Images {
-    /// The slowest requests of each client that has the image open; nil for clients whose release does not report them.
-    public func slowRequests(of name: Name) async throws(RBDError) -> [(user: Watcher, requests: [SlowRequest]?)] {
-        let info = try await info(name)
-        let watchers = try await watchers(of: info)
-        let query = ObjectOperation.notify(
-            payload: ImageNaming.slowRequestsWanted, timeoutMilliseconds: UInt32(ImageLimits.statisticsMilliseconds))
-        do {
-            let outputs = try await pool.perform([query], on: info.headerObject)
-            let answers = try NotifyResult(decoding: outputs.last ?? .empty).answers
-            return watchers.map { watcher in
-                let answer = answers.first { $0.client == watcher.client && $0.cookie == watcher.cookie }
-                return (watcher, answer.flatMap { try? SlowRequest.decode($0.payload) })
-            }
-        } catch let error as RADOSError {
-            throw RBDError(error, displayName(name))
-        } catch {
-            throw RBDError(
-                errno: Errno.inputOutput,
-                "image '\(displayName(name))': the answers of its users cannot be read: \(error)")
-        }
+        acknowledge(number, SlowRequest.encode(slowRequests()))
     }
 }

@@ -1,4 +1,3 @@
-import Glibc
 import Protocol
 import RADOS
 import Storage
@@ -74,14 +73,10 @@ public typealias Progress = @Sendable (_ done: UInt64, _ total: UInt64) -> Void
 /// An id is never used twice, so a client that still works on an image that is gone cannot touch one that took its
 /// name.
 public struct Images: Sendable {
-    package private(set) var pool: any ObjectPool
-    private var explicitActor = ImageActor.user
-    private(set) var pin: NamePin?
-    package let randomID: @Sendable () -> UInt64
-    package let now: @Sendable () -> Timestamp
-    package let pause: @Sendable (Duration) async -> Void
-    /// Whether the command with this client name has exited, so that it need not be waited for.
-    package let hasEnded: @Sendable (String) -> Bool
+    /// The components that do the work get this, and never an `Images`.
+    package private(set) var store: ImageStore
+
+    package init(_ store: ImageStore) { self.store = store }
 
     /// The images of `pool`. `randomID` returns random numbers for ids, `now` the time, `pause` waits, and `hasEnded`
     /// tells whether the command with a given client name has exited. Tests replace these for determinism.
@@ -94,104 +89,34 @@ public struct Images: Sendable {
         pause: @escaping @Sendable (Duration) async -> Void = { try? await Task.sleep(for: $0) },
         hasEnded: @escaping @Sendable (String) -> Bool = { Images.hasEnded(command: $0) }
     ) {
-        self.hasEnded = hasEnded
-        self.pause = pause
-        ImageLimits.check()
-        self.pool = pool
-        self.randomID = randomID
-        self.now = now
+        store = ImageStore(pool: pool)
+        (store.randomID, store.now, store.pause, store.hasEnded) = (randomID, now, pause, hasEnded)
     }
+
+    /// See `ImageStore.pinned(to:)`.
+    package func pinned(to info: ImageInfo) -> Images { Images(store.pinned(to: info)) }
+    package func pinned(_ name: Name, toID id: String) -> Images { Images(store.pinned(name, toID: id)) }
 
     /// The time of the system's clock.
     public static func systemTime() -> Timestamp {
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        return Timestamp(
-            seconds: UInt32(truncatingIfNeeded: time.tv_sec), nanoseconds: UInt32(truncatingIfNeeded: time.tv_nsec))
+        ImageStore.systemTime()
     }
 
     /// The pool's id.
-    public var poolID: PoolID { pool.id }
+    public var poolID: PoolID { store.poolID }
+
     /// The images' namespace; empty for the default namespace.
-    public var namespace: Name { pool.namespace }
-
-    /// On whose behalf this value uses images.
-    package var actor: ImageActor { explicitActor == .user ? LibraryCallback.actor : explicitActor }
-
-    /// The same images, used on behalf of another actor.
-    package func acting(as actor: ImageActor) -> Images {
-        var images = self
-        images.explicitActor = actor
-        return images
-    }
-
-    /// The same images, in which the name of this image stands for no other. Work that has found an image uses these for
-    /// its further steps. They fail with EBUSY if another image has got the name meanwhile.
-    package func pinned(to info: ImageInfo) -> Images { pinned(info.name, toID: info.id) }
-
-    package func pinned(_ name: Name, toID id: String) -> Images {
-        var images = self
-        images.pin = NamePin(name: name, place: ImagePlace(id, in: self))
-        return images
-    }
-
-    /// The images of another pool, with the same actor and clock.
-    package func with(_ pool: any ObjectPool) -> Images {
-        var images = self
-        images.pool = pool
-        return images
-    }
-
-    // MARK: Finding
+    public var namespace: Name { store.namespace }
 
     /// The names of the pool's images, sorted. An image whose creation or removal was interrupted is listed, too, so
     /// that it can be removed or created again.
     public func list() async throws(RBDError) -> [Name] {
-        var names: [Name] = []
-        var after = Bytes.empty
-        let prefix = ImageNaming.nameKey("")
-        while true {
-            let outputs: [Bytes]
-            do {
-                outputs = try await pool.perform(
-                    [.listOmap(after: after, prefix: prefix, limit: ImageLimits.listing)],
-                    on: ImageNaming.directory)
-            } catch {
-                // The directory is created with the first image.
-                if error.errno == Errno.noEntry, error.isAnswer { return [] }
-                throw RBDError(errno: error.errno, "pool '\(pool.name)': \(error.description)")
-            }
-            do {
-                var reader = ByteReader(outputs.first ?? .empty)
-                let entries = try reader.readArray(atMost: Int(OperationLimits.listing)) { r throws(WireError) in
-                    try KeyValue(from: &r)
-                }
-                for entry in entries where entry.key.count > prefix.count {
-                    names.append(Name(String(entry.key[prefix.count..<entry.key.count])))
-                }
-                guard try reader.readBool(), let last = entries.last else { break }
-                after = last.key
-            } catch {
-                throw RBDError(
-                    errno: Errno.inputOutput, "the directory of pool '\(pool.name)' cannot be read: \(error)")
-            }
-        }
-        return names.sorted()
+        try await store.list()
     }
 
     /// Information about an image. Throws ENOENT when it does not exist.
     public func info(_ name: Name) async throws(RBDError) -> ImageInfo {
-        try ImageSpec.checkName(name)
-        guard let claim = try await claim(name) else { throw .notFound(displayName(name)) }
-        if claim.isCreating, actor != .creator(id: claim.id) { try requireAllowed(.lookUp, on: name, in: .incomplete) }
-        guard let header = try await header(of: claim.id, name) else {
-            // A migration or a removal may have ended between the two reads.
-            guard try await self.claim(name)?.id == claim.id else { return try await self.info(name) }
-            throw .incomplete(displayName(name))
-        }
-        let info = ImageInfo(name: name, id: claim.id, header: header)
-        try require(.lookUp, on: info)
-        return info
+        try await store.info(name)
     }
 
     /// Information about many images, in the order of `names`, with an error for each lookup that fails.
@@ -203,175 +128,101 @@ public struct Images: Sendable {
 
     /// The clients that have the image open; none if it does not exist.
     public func watchers(of info: ImageInfo) async throws(RBDError) -> [Watcher] {
-        try await watchers(ofHeader: info.id, info.name)
+        try await store.watchers(of: info)
     }
-
-    // MARK: Reading metadata
 
     /// The name of the image with this id; nil if it is not in the directory.
     public func name(of id: String) async throws(RBDError) -> Name? {
-        try await directoryValue(ImageNaming.idKey(id)) { reader throws(WireError) in
-            try reader.readName(atMost: ImageLimits.nameBytes)
-        }
+        try await store.name(of: id)
     }
 
-    /// A value of the pool's directory of images; nil where there is none.
-    func directoryValue<Value: Sendable>(
-        _ key: Bytes, _ read: (inout ByteReader) throws(WireError) -> Value
-    ) async throws(RBDError) -> Value? {
-        do {
-            let outputs = try await pool.perform([.getOmap(keys: [key])], on: ImageNaming.directory)
-            var reader = ByteReader(outputs.first ?? .empty)
-            let entries = try reader.readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }
-            guard var value = entries.first.map({ ByteReader($0.value) }) else { return nil }
-            return try read(&value)
-        } catch let error as RADOSError {
-            if error.isAnswer, error.errno == Errno.noEntry { return nil }
-            throw RBDError(errno: error.errno, "pool '\(pool.name)': \(error.description)")
-        } catch {
-            throw RBDError(errno: Errno.inputOutput, "the directory of pool '\(pool.name)' cannot be read: \(error)")
-        }
+    /// The progress of a migration, according to the old image, which may be gone by now.
+    public func state(ofMoveFrom place: ImagePlace) async throws(RBDError) -> ImageMove.State {
+        try await store.image(at: place)?.info.header.move?.state ?? .moved
     }
 
-    /// The contents of `rbd_id.NAME`.
-    package struct NameClaim {
-        package var id: String
-        package var isCreating: Bool
-        /// A rename has marked this name, so the directory decides whether it is valid.
-        package var isRenaming = false
-
-        package init(id: String, isCreating: Bool, isRenaming: Bool = false) {
-            (self.id, self.isCreating, self.isRenaming) = (id, isCreating, isRenaming)
-        }
+    /// The image that this name resolves to. During a migration, that can be an image with another name.
+    public func leading(to name: Name) async throws(RBDError) -> (images: Images, info: ImageInfo) {
+        let (there, info) = try await store.leading(to: name)
+        return (Images(there), info)
     }
 
-    package func storedClaim(_ name: Name) async throws(RBDError) -> NameClaim? {
-        let outputs: [Bytes]
-        do {
-            outputs = try await pool.perform(
-                [.getOmap(keys: [ImageNaming.claimedID, ImageNaming.creating, ImageNaming.renaming])],
-                on: ImageNaming.idObject(name))
-        } catch {
-            if error.errno == Errno.noEntry, error.isAnswer { return nil }
-            throw RBDError(error, displayName(name))
-        }
-        do {
-            var reader = ByteReader(outputs.first ?? .empty)
-            let entries = try reader.readArray(atMost: 3) { r throws(WireError) in try KeyValue(from: &r) }
-            guard let id = entries.first(where: { $0.key == ImageNaming.claimedID })?.value else {
-                throw WireError("the id is missing")
-            }
-            guard !id.isEmpty, id.count <= 64 else { throw WireError("an id of \(id.count) bytes") }
-            return NameClaim(
-                id: String(id), isCreating: entries.contains { $0.key == ImageNaming.creating },
-                isRenaming: entries.contains { $0.key == ImageNaming.renaming })
-        } catch {
-            throw RBDError(errno: Errno.inputOutput, "image '\(displayName(name))': its id cannot be read: \(error)")
-        }
+    /// The image that can be opened under this name now, and its snapshot if one is named. Throws ENOENT when either
+    /// does not exist, EBUSY while the image is being rolled back or imported, and EROFS for the copy of a mirror.
+    public func info(_ name: Name, at snapshot: Name?) async throws(RBDError) -> (ImageInfo, ImageSnapshot?) {
+        try await store.info(name, at: snapshot)
     }
 
-    /// The header of the image with this id; nil when there is none.
-    package func header(of id: String, _ name: Name) async throws(RBDError) -> ImageHeader? {
-        let outputs: [Bytes]
-        do {
-            outputs = try await pool.perform(ImageHeader.steps, on: ImageNaming.header(id))
-        } catch {
-            if error.errno == Errno.noEntry, error.isAnswer { return nil }
-            throw RBDError(error, displayName(name))
+    /// The former names under which an image was opened, by watch cookie.
+    public func formerNames(of info: ImageInfo) async throws(RBDError) -> [UInt64: [Name]] {
+        var found: [UInt64: [Name]] = [:]
+        for former in try await FormerNames(store).formerNames(ofHeader: info.id, info.name) {
+            for use in former.uses { found[use.cookie, default: []].append(former.name) }
         }
-        do {
-            return try ImageHeader(decoding: outputs)
-        } catch {
+        return found
+    }
+
+    /// The image that had this name, if its clients may still reconnect under it. Nil for any other name.
+    public func image(formerlyCalled name: Name) async throws(RBDError) -> (images: Images, info: ImageInfo)? {
+        try await FormerNames(store).image(formerlyCalled: name).map { (Images($0.store), $0.info) }
+    }
+
+    /// Records that a session knows the image by a former name.
+    public func note(_ cookie: UInt64, asUserOf name: Name) async throws(RBDError) {
+        try await FormerNames(store).note(cookie, asUserOf: name)
+    }
+
+    /// Releases the names reserved by a session that has ended permanently.
+    public func forget(_ cookie: UInt64, ofHeader id: String, _ name: Name) async throws(RBDError) {
+        try await FormerNames(store).forget(cookie, ofHeader: id, name)
+    }
+
+    /// True for a command or CSI driver of this host whose process has ended. Gateways do not count, because their
+    /// clients reconnect after a restart.
+    public static func hasEnded(command name: String) -> Bool {
+        ImageClients.hasEnded(command: name)
+    }
+
+    /// Makes gateways close the connections of one client to an image or its snapshots. `client` is a name that
+    /// `users(of:)` returns, an address without the port, or a process id. Returns the names of the clients that were
+    /// dropped, and throws ENOENT if there are none.
+    @discardableResult
+    public func dropClient(_ client: String, of name: Name) async throws(RBDError) -> [String] {
+        guard (1...OwnershipLimits.maxPeerOrSeatBytes).contains(client.utf8.count) else {
+            throw .invalid("'\(ImageSpec.displayName(client))' is not a client: give one as 'rbd status' names it")
+        }
+        let dropped = try await ImageClients(store).dropClientsAndWait(.drop(client), of: try await info(name))
+        guard !dropped.isEmpty else {
             throw RBDError(
-                errno: Errno.inputOutput, "image '\(displayName(name))': its header cannot be used: \(error)")
+                errno: Errno.noEntry,
+                "no gateway has reported the client '\(ImageSpec.displayName(client))' of image '\(store.displayName(name))': see "
+                    + "'rbd status'. Gateways before release 0.11 drop no clients")
         }
+        return dropped
     }
 
-    package func watchers(ofHeader id: String, _ name: Name) async throws(RBDError) -> [Watcher] {
-        do {
-            let outputs = try await pool.perform([.listWatchers], on: ImageNaming.header(id))
-            var reader = ByteReader(outputs.first ?? .empty)
-            return try reader.readArray(atMost: OperationLimits.watchers) { r throws(WireError) in
-                try Watcher(from: &r)
-            }
-        } catch let error as RADOSError {
-            if error.errno == Errno.noEntry, error.isAnswer { return [] }
-            throw RBDError(error, displayName(name))
-        } catch {
-            throw RBDError(
-                errno: Errno.inputOutput, "image '\(displayName(name))': its watchers cannot be read: \(error)")
+    /// The users of the image through each session, by watch cookie.
+    public func users(of info: ImageInfo) async throws(RBDError) -> [UInt64: [String]] {
+        try await ImageClients(store).users(ofHeader: info.id, info.name)
+    }
+
+    /// The first user of each session, by watch cookie.
+    public func peers(of info: ImageInfo) async throws(RBDError) -> [UInt64: String] {
+        try await users(of: info).compactMapValues(\.first)
+    }
+
+    /// The slowest requests of each client that has the image open; nil for clients whose release does not report them.
+    public func slowRequests(of name: Name) async throws(RBDError) -> [(user: Watcher, requests: [SlowRequest]?)] {
+        let info = try await info(name)
+        let watchers = try await watchers(of: info)
+        let notice = ObjectOperation.notify(
+            payload: ImageNaming.slowRequestsWanted, timeoutMilliseconds: UInt32(ImageLimits.statisticsMilliseconds))
+        let answers = try await store.query([notice], on: info.headerObject, name, "the answers of its users") {
+            try NotifyResult(decoding: $0.last ?? .empty).answers
         }
-    }
-
-    // MARK: Requests
-
-    /// The name of the image with its pool, for messages.
-    package func displayName(_ name: Name) -> String { "\(pool.name)/\(ImageSpec.displayName(name))" }
-
-    package func perform(
-        _ steps: [ObjectOperation], on object: ObjectName, _ name: Name, in scope: SnapshotScope = .head,
-        needsCapacity: Bool = false
-    ) async throws(RBDError) {
-        do {
-            try await pool.perform(Self.applyingFullPolicy(steps, on: object, needsCapacity), on: object, in: scope)
-        } catch {
-            throw RBDError(error, displayName(name))
+        return watchers.map { watcher in
+            let answer = answers.first { $0.client == watcher.client && $0.cookie == watcher.cookie }
+            return (watcher, answer.flatMap { try? SlowRequest.decode($0.payload) })
         }
-    }
-
-    /// Image metadata is small, and changing it often frees space, so it is written even when OSDs are full.
-    /// `needsCapacity` turns that off for new images and snapshots, whose data would not fit.
-    private static func applyingFullPolicy(
-        _ steps: [ObjectOperation], on object: ObjectName, _ needsCapacity: Bool
-    ) -> [ObjectOperation] {
-        needsCapacity || ImageNaming.isOfData(object) ? steps : [.tryWhenFull] + steps
-    }
-
-    /// False when a guard does not hold: the object does not exist, or is not as expected.
-    package func performGuarded(
-        _ steps: [ObjectOperation], on object: ObjectName, _ name: Name, failing errno: Int32 = Errno.canceled,
-        in scope: SnapshotScope = .head, needsCapacity: Bool = false
-    ) async throws(RBDError) -> Bool {
-        do {
-            try await pool.perform(Self.applyingFullPolicy(steps, on: object, needsCapacity), on: object, in: scope)
-            return true
-        } catch {
-            if error.isAnswer, error.errno == errno || error.errno == Errno.noEntry { return false }
-            throw RBDError(error, displayName(name))
-        }
-    }
-
-    /// The entries of an object's omap that begin with `prefix`, decoded; none when the object does not exist.
-    package func entries<Element>(
-        of object: ObjectName, prefix: Bytes, _ what: String,
-        _ decode: (KeyValue) throws(WireError) -> Element
-    ) async throws(RBDError) -> [Element] {
-        var found: [Element] = []
-        var after = Bytes.empty
-        while true {
-            do {
-                let outputs = try await pool.perform(
-                    [.listOmap(after: after, prefix: prefix, limit: ImageLimits.listing)], on: object)
-                var reader = ByteReader(outputs.first ?? .empty)
-                let entries = try reader.readArray(atMost: Int(OperationLimits.listing)) { r throws(WireError) in
-                    try KeyValue(from: &r)
-                }
-                for entry in entries { found.append(try decode(entry)) }
-                guard try reader.readBool(), let last = entries.last else { return found }
-                after = last.key
-            } catch let error as RADOSError {
-                if error.errno == Errno.noEntry, error.isAnswer { return found }
-                throw RBDError(errno: error.errno, "\(what): \(error.description)")
-            } catch {
-                throw RBDError(errno: Errno.inputOutput, "\(what) cannot be read: \(error)")
-            }
-        }
-    }
-
-    /// Removes an object, if it exists.
-    package func removeObject(
-        _ object: ObjectName, _ name: Name, in scope: SnapshotScope = .head
-    ) async throws(RBDError) {
-        _ = try await performGuarded([.remove], on: object, name, in: scope)
     }
 }

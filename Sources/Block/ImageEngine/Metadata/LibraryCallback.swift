@@ -4,7 +4,7 @@ import Wire
 /// Passes an `ImageActor` to a callback of a program that uses the library.
 ///
 /// The callbacks of the public `Images.create` and `ImageMover.init` have no actor parameter, and may open the image
-/// through any handle. So the actor is stored in a task-local value. Nacre's own code uses `Images.acting(as:)`
+/// through any handle. So the actor is stored in a task-local value. Nacre's own code uses `ImageStore.acting(as:)`
 /// instead.
 package enum LibraryCallback {
     @TaskLocal static var actor = ImageActor.user

@@ -1,6 +1,6 @@
 import Wire
 
-/// A name that must stand for one image. See `Images.pinned(to:)`.
+/// A name that must stand for one image. See `ImageStore.pinned(to:)`.
 struct NamePin: Sendable {
     let name: Name
     let place: ImagePlace

@@ -8,11 +8,11 @@ package struct UnfinishedRollback: Sendable {
     package let target: String
 
     /// Nil if the image is not being rolled back.
-    package init?(of info: ImageInfo, in images: Images) {
+    package init?(of info: ImageInfo, in store: ImageStore) {
         guard let snapshot = info.header.snapshots.first(where: { $0.id == info.header.rollingBack }) else {
             return nil
         }
-        label = images.displayName(info.name)
+        label = store.displayName(info.name)
         target = "\(label)@\(ImageSpec.displayName(snapshot.name))"
     }
 

@@ -12,18 +12,20 @@ public struct ImagePlace: Hashable, Sendable {
         (self.pool, self.namespace, self.id) = (pool, namespace, id)
     }
 
-    init(_ id: String, in images: Images) { self.init(pool: images.poolID, namespace: images.namespace, id: id) }
+    package init(_ id: String, in store: ImageStore) {
+        self.init(pool: store.poolID, namespace: store.namespace, id: id)
+    }
 
     /// The present name of this target of a migration, and its copy of a snapshot of the source. A migration gives snapshots
     /// new ids, and users give them new names, but their times of creation stay.
-    package func counterpart(of snapshot: ImageSnapshot?, in images: Images) async throws(RBDError) -> (
+    package func counterpart(of snapshot: ImageSnapshot?, in store: ImageStore) async throws(RBDError) -> (
         Name, ImageSnapshot?
     ) {
-        guard let name = try await images.name(of: id) else { throw .notFound(id) }
+        guard let name = try await store.name(of: id) else { throw .notFound(id) }
         guard let snapshot else { return (name, nil) }
-        let copies = try await images.header(of: id, name)?.snapshots.filter { $0.created == snapshot.created } ?? []
+        let copies = try await store.header(of: id, name)?.snapshots.filter { $0.created == snapshot.created } ?? []
         guard let copy = copies.count == 1 ? copies.first : copies.first(where: { $0.name == snapshot.name }) else {
-            throw .notFound("\(images.displayName(name))@\(snapshot.name)")
+            throw .notFound("\(store.displayName(name))@\(snapshot.name)")
         }
         return (name, copy)
     }
@@ -109,14 +111,10 @@ extension ImageSnapshot {
     public var isOfMove: Bool { name.utf8.starts(with: Self.migrationPrefix.utf8) }
 }
 
-extension Images {
+extension ImageStore {
     /// The image at a location; nil if it no longer exists.
-    package func image(at place: ImagePlace) async throws(RBDError) -> (images: Images, info: ImageInfo)? {
-        let there: Images
-        do { there = try await images(in: place.pool, place.namespace) } catch {
-            if error.errno == Errno.noEntry { return nil }
-            throw RBDError(error, place.id)
-        }
+    package func image(at place: ImagePlace) async throws(RBDError) -> (store: ImageStore, info: ImageInfo)? {
+        guard let there = try await neighbourIfExists(place.pool, place.namespace, for: place.id) else { return nil }
         guard let header = try await there.header(of: place.id, Name(place.id)) else { return nil }
         let name = try await there.name(of: place.id) ?? Name(place.id)
         return (there, ImageInfo(name: name, id: place.id, header: header))
@@ -129,13 +127,8 @@ extension Images {
         }
     }
 
-    /// The progress of a migration, according to the old image, which may be gone by now.
-    public func state(ofMoveFrom place: ImagePlace) async throws(RBDError) -> ImageMove.State {
-        try await image(at: place)?.info.header.move?.state ?? .moved
-    }
-
-    /// The image that this name resolves to. During a migration, that can be an image with another name.
-    public func leading(to name: Name) async throws(RBDError) -> (images: Images, info: ImageInfo) {
+    /// The image that this name resolves to.
+    package func leading(to name: Name) async throws(RBDError) -> (store: ImageStore, info: ImageInfo) {
         let info = try await info(name)
         guard let move = info.header.move, actor != .migration, let other = try await image(at: move.other) else {
             return (self, info)

@@ -11,9 +11,9 @@ extension ImageSession {
             RADOSPool, ImageInfo
         )
     {
-        let (images, info) = try await Images(pool: pool).acting(as: actor).leading(to: name)
-        guard images.pool.id != pool.id || images.pool.namespace != pool.namespace else { return (pool, info) }
-        do { return (try await pool.sibling(images.pool.id, namespace: images.pool.namespace), info) } catch {
+        let (store, info) = try await ImageStore(pool: pool).acting(as: actor).leading(to: name)
+        guard store.pool.id != pool.id || store.pool.namespace != pool.namespace else { return (pool, info) }
+        do { return (try await pool.sibling(store.pool.id, namespace: store.pool.namespace), info) } catch {
             throw RBDError(error, info.name.text)
         }
     }
@@ -35,12 +35,11 @@ extension ImageSession {
                     } catch {
                         throw RBDError(error, place.id)
                     }
-                    let (name, snapshot) = try await place.counterpart(of: opened.snapshot, in: Images(pool: pool))
+                    let (name, snapshot) = try await place.counterpart(of: opened.snapshot, in: ImageStore(pool: pool))
                     let next = try await Self.resolveAndWatch(
                         name, at: snapshot?.name, in: pool, cookie: cookie, as: handleRecord, by: .migration)
                     guard next.info.id == place.id, next.snapshot?.id == snapshot?.id else {
-                        await Images(pool: next.pool).unwatch(
-                            next.info, cookie: cookie, atSnapshot: next.snapshot != nil)
+                        await next.unwatch()
                         continue
                     }
                     // The header does not show whether the OSDs admit this client to a separate data pool.
@@ -72,9 +71,7 @@ extension ImageSession {
 
     func switchOver(to next: Backing) {
         guard closing == nil else {
-            Task {
-                await Images(pool: next.pool).unwatch(next.info, cookie: next.cookie, atSnapshot: next.snapshot != nil)
-            }
+            Task { await next.unwatch() }
             return
         }
         self.next = next
@@ -86,7 +83,7 @@ extension ImageSession {
     /// header, because the migration relies on the hold until that header marks the image as moved.
     func revokeExpiredHold(_ holder: Bytes) {
         guard image.tracker.hold.holder == holder else { return }
-        let (connection, header) = (connection, ImageNaming.header(info.id))
+        let (connection, header) = (connection, info.headerObject)
         let steps: [ObjectOperation] = [
             .assertExists, .compareOmap(key: ImageNaming.hold, expected: holder), .removeOmap(keys: [ImageNaming.hold]),
         ]

@@ -41,7 +41,7 @@ final class SharedPoll: Sendable {
 
     private init(_ pool: RADOSPool) {
         network = SiteConnections(pool)
-        state = Mutex(State(poll: VotePoll(Images(pool: pool), network)))
+        state = Mutex(State(poll: VotePoll(ImageStore(pool: pool), network)))
     }
 
     deinit { Task { [network] in await network.close() } }

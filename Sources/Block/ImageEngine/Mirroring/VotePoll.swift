@@ -10,12 +10,12 @@ import Wire
 package struct VotePoll: Sendable {
     package typealias Term = (image: UniqueID, number: UInt64)
 
-    private let images: Images
+    private let store: ImageStore
     private let network: any SiteNetwork
     /// The voter that answered last is asked first.
     private var asksPeerFirst = false
 
-    package init(_ images: Images, _ network: any SiteNetwork) { (self.images, self.network) = (images, network) }
+    package init(_ store: ImageStore, _ network: any SiteNetwork) { (self.store, self.network) = (store, network) }
 
     /// One vote for each term.
     package mutating func votes(on terms: [Term]) async -> [Vote] {
@@ -31,7 +31,7 @@ package struct VotePoll: Sendable {
     /// The fences that apply to these images; nil if neither the peer nor the witness replies.
     private mutating func fetchFences(of ids: [UniqueID], at site: UniqueID) async throws(RBDError) -> [SiteTerm]? {
         guard let link = try await network.link(.voters), let peer = link.peer else { return [] }
-        if link.witness.token == nil, (try? await images.isSitePresent()) == true { return [] }
+        if link.witness.token == nil, (try? await store.isSitePresent()) == true { return [] }
         for isPeer in [asksPeerFirst, !asksPeerFirst] {
             guard let address = isPeer ? peer.address : link.witness.token?.address else { continue }
             let request: MirrorRequest = isPeer ? .ask(ids, by: site) : .askWitness(link.witness.enrolment, ids)
@@ -43,7 +43,7 @@ package struct VotePoll: Sendable {
     }
 }
 
-extension Images {
+extension ImageStore {
     /// False if this site was down for so long that an operator may have promoted the other one.
     package func isSitePresent() async throws(RBDError) -> Bool {
         let times = try await entries(of: ImageNaming.mirrorDirectory, prefix: ImageNaming.mirrorPresence, "the mirror")

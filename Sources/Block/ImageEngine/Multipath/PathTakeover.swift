@@ -23,7 +23,7 @@ struct PathTakeover {
         /// List the image's sessions, then call `listed`.
         case listSessions
         /// Make every PG refuse these sessions, and remove their records. Then call `proceed`.
-        case fence([Images.OpenHandle])
+        case fence([OpenHandle])
         /// Wait, then call `proceed`.
         case pause(milliseconds: Int)
         /// Ask the host for its confirmation, then call `hostAnswered`.
@@ -42,7 +42,7 @@ struct PathTakeover {
     /// The keys of the sessions that have seen our claim. Our own is always among them, so we never fence ourselves.
     private var aware: Set<Bytes>
     /// The other sessions, as they were last listed.
-    private var unaware: [Images.OpenHandle] = []
+    private var unaware: [OpenHandle] = []
 
     init(_ claimant: Claimant, cookie: UInt64, peers: [String], _ header: ImageHeader) {
         var claimant = claimant
@@ -81,7 +81,7 @@ struct PathTakeover {
         }
     }
 
-    mutating func listed(_ sessions: [Images.OpenHandle]) -> Step {
+    mutating func listed(_ sessions: [OpenHandle]) -> Step {
         assert(phase == .notifying || phase == .marking, "sessions are listed before they were notified")
         assert(aware.contains(ImageNaming.openHandleKey(record.client)))
         (phase, unaware) = (.checking, sessions.filter { !aware.contains($0.key) })
@@ -129,7 +129,7 @@ struct PathTakeover {
     }
 
     /// Paths cache nothing, and their records name their attachments from the start.
-    private func mayUseCache(_ session: Images.OpenHandle) -> Bool {
+    private func mayUseCache(_ session: OpenHandle) -> Bool {
         guard session.record.attachment == nil, let watcher = session.watcher else { return false }
         return !watcher.isOfCeph && !claimant.hasEnded(watcher.name)
     }

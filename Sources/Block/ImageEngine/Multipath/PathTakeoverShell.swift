@@ -13,13 +13,13 @@ package protocol PathHost: Sendable {
 
 /// Performs the steps of a `PathTakeover`.
 package struct PathTakeoverShell: Sendable {
-    private let images: Images
+    private let store: ImageStore
     private let info: ImageInfo
     private let cookie: UInt64
 
-    /// `images` sends requests as the session's client instance, which is `cookie`.
-    package init(_ images: Images, _ info: ImageInfo, cookie: UInt64) {
-        (self.images, self.info, self.cookie) = (images, info, cookie)
+    /// `store` sends requests as the session's client instance, which is `cookie`.
+    package init(_ store: ImageStore, _ info: ImageInfo, cookie: UInt64) {
+        (self.store, self.info, self.cookie) = (store, info, cookie)
     }
 
     /// Makes this the active path. While the cluster is unavailable, it tries for as long as the host is connected.
@@ -29,7 +29,7 @@ package struct PathTakeoverShell: Sendable {
             do throws(RBDError) { return try await run(&takeover, host) } catch {
                 guard [Errno.timedOut, Errno.tryAgain].contains(error.errno) else { return .failed(errno: error.errno) }
             }
-            await images.pause(.milliseconds(ImageLimits.retryMilliseconds))
+            await store.pause(.milliseconds(ImageLimits.retryMilliseconds))
         }
         return .interrupted
     }
@@ -41,13 +41,13 @@ package struct PathTakeoverShell: Sendable {
             case .request(let steps):
                 let (errno, outputs) = try await perform(steps)
                 step = takeover.answered(errno: errno, outputs)
-            case .listSessions: step = takeover.listed(try await images.openHandles(of: info))
+            case .listSessions: step = takeover.listed(try await ImageClients(store).openHandles(of: info))
             case .fence(let sessions):
-                try await SessionFence(images, hasEnded: takeover.claimant.hasEnded).evict(sessions, of: info)
+                try await SessionFence(store, hasEnded: takeover.claimant.hasEnded).evict(sessions, of: info)
                 step = takeover.proceed()
             case .pause(let milliseconds):
                 guard host.isConnected else { return .interrupted }
-                await images.pause(.milliseconds(milliseconds))
+                await store.pause(.milliseconds(milliseconds))
                 step = takeover.proceed()
             case .askHost: step = takeover.hostAnswered(isConfirmed: await host.confirm())
             case .end(let end): return end
@@ -56,8 +56,8 @@ package struct PathTakeoverShell: Sendable {
     }
 
     private func perform(_ steps: [ObjectOperation]) async throws(RBDError) -> (errno: Int32, outputs: [Bytes]) {
-        do throws(RADOSError) { return (0, try await images.pool.perform(steps, on: info.headerObject)) } catch {
-            guard error.isAnswer else { throw RBDError(error, images.displayName(info.name)) }
+        do throws(RADOSError) { return (0, try await store.pool.perform(steps, on: info.headerObject)) } catch {
+            guard error.isAnswer else { throw RBDError(error, store.displayName(info.name)) }
             return (error.errno, [])
         }
     }

@@ -55,18 +55,20 @@ package struct HandedSession: Hashable, Sendable {
     }
 
     /// Decides what the successor inherits, and records that in the header. The successor must watch the image, which
-    /// prevents rollbacks, and must have read `info` since. `images` acts as its client instance `cookie`.
+    /// prevents rollbacks, and must have read `info` since. `store` acts as its client instance `cookie`.
     package func claim(
         for claimant: Claimant, cookie: UInt64, peers: [String], yields: Bool = false, of info: ImageInfo,
-        in images: Images,
+        in store: ImageStore,
         isWanted: @escaping @Sendable () -> Bool
     ) async -> Inheritance {
         guard info.header.lastRollback == lastRollback else { return .rolledBack }
-        let isBlocklisted = await images.pool.isBlocklisted(instance)
+        let isBlocklisted = await store.pool.isBlocklisted(instance)
         if isBlocklisted {
-            guard (try? await images.reopeningRecord(of: instance, in: info)) == nil else { return .undecided }
+            guard (try? await SessionRegistry(store).reopeningRecord(of: instance, in: info)) == nil else {
+                return .undecided
+            }
         } else {
-            guard await endRequests(on: info, in: images, isWanted: isWanted) else { return .undecided }
+            guard await endRequests(on: info, in: store, isWanted: isWanted) else { return .undecided }
         }
         let end: Takeover.End
         switch isBlocklisted ? .lost : standing {
@@ -81,43 +83,43 @@ package struct HandedSession: Hashable, Sendable {
             // Ceph's commands take the lock in the same way as its writers.
             let wasLockedByCeph = (info.header.owner ?? info.header.pausedOwner)?.isOfCeph == true
             guard !wasLockedByCeph, claimant.entry.isShared == (predecessor == 0) else { return .undecided }
-            var heir = claimant
-            heir.predecessor = predecessor
-            end = await images.takeOver(info.id, Takeover(heir, cookie: cookie, peers: peers), isWanted: isWanted)
+            var successor = claimant
+            successor.predecessor = predecessor
+            end = await TakeoverShell(store).takeOver(
+                info.id, Takeover(successor, cookie: cookie, peers: peers), isWanted: isWanted)
         }
-        if end != .taken { await Self.keepDisplaced(claimant.entry.seat, of: info, in: images) }
+        if end != .taken { await Self.keepDisplaced(claimant.entry.seat, of: info, in: store) }
         return .takeover(end)
     }
 
     /// Blocklists the predecessor unless it has closed the image, because its requests may still be in transit. False if
     /// that fails.
-    private func endRequests(on info: ImageInfo, in images: Images, isWanted: () -> Bool) async -> Bool {
+    private func endRequests(on info: ImageInfo, in store: ImageStore, isWanted: () -> Bool) async -> Bool {
         let key = ImageNaming.openHandleKey(instance)
         while isWanted() {
             do {
-                guard try await images.openHandles(of: info).contains(where: { $0.key == key }) else { return true }
-                try await images.pool.blocklist(instance, seconds: ImageLimits.endedExclusionSeconds)
-                return try await images.performGuarded(
-                    [.assertExists, .removeOmap(keys: [key])], on: ImageNaming.header(info.id), info.name)
+                guard try await ImageClients(store).openHandles(of: info).contains(where: { $0.key == key }) else {
+                    return true
+                }
+                try await store.pool.blocklist(instance, seconds: ImageLimits.endedExclusionSeconds)
+                return try await store.performGuarded(
+                    [.assertExists, .removeOmap(keys: [key])], on: info.headerObject, info.name)
             } catch {
-                await images.pause(.milliseconds(ImageLimits.retryMilliseconds))
+                await store.pause(.milliseconds(ImageLimits.retryMilliseconds))
             }
         }
         return false
     }
 
     /// Keeps the mark of a displaced seat from expiring, because its clients are still connected.
-    private static func keepDisplaced(_ seat: String, of info: ImageInfo, in images: Images) async {
-        let (key, header) = (ImageNaming.displacedKey(seat), ImageNaming.header(info.id))
-        guard let output = try? await images.pool.perform([.getOmap(keys: [key])], on: header).first else { return }
-        var reader = ByteReader(output)
-        let marks = try? reader.readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }
+    private static func keepDisplaced(_ seat: String, of info: ImageInfo, in store: ImageStore) async {
+        let (key, header) = (ImageNaming.displacedKey(seat), info.headerObject)
+        guard let output = try? await store.pool.perform([.getOmap(keys: [key])], on: header).first else { return }
+        let marks = try? [KeyValue](decoding: output, atMost: 1)
         guard let mark = marks?.first else { return }
-        let steps: [ObjectOperation] = [
-            .tryWhenFull, .assertExists, .compareOmap(key: key, expected: mark.value),
-            .setOmap(entries: [KeyValue(key, ImageNaming.number(0))]),
-        ]
-        _ = try? await images.pool.perform(steps, on: header)
+        let steps: [ObjectOperation] = .swap(
+            key, from: mark.value, to: ImageNaming.number(0), after: [.tryWhenFull, .assertExists])
+        _ = try? await store.pool.perform(steps, on: header)
     }
 
     package func encode(into writer: inout ByteWriter) {

@@ -167,7 +167,7 @@ extension Image {
     /// was dropped leaves the image free, but counts as displaced by the next owner.
     var closeSteps: [ObjectOperation] {
         let (ownEntry, leftAt) = (tracker.ownership.ownEntry, tracker.watch.leftAt)
-        let plain = [.tryWhenFull] + Images.unwatchSteps(cookie: cookie, atSnapshot: snapshot != nil)
+        let plain = [.tryWhenFull] + SessionRegistry.unwatchSteps(cookie: cookie, atSnapshot: snapshot != nil)
         // Another client may be taking the image over right now. If so, it has taken it from a client that is leaving.
         let ownership = tracker.ownership
         let mayOwn = ownership.mayBeRecordedOwner || tracker.path?.isActive == true

@@ -21,12 +21,12 @@ extension ImageSession {
         guard image.tracker.ownership.ownEntry.isShared else {
             return acceptCommand(to: command, notification: notification)
         }
-        let (images, info, cookie, loop) = (images, info, cookie, loop)
+        let (store, info, cookie, loop) = (store, info, cookie, loop)
         Task { [weak self] in
-            let isSpeaker = (try? await images.repliesForSharedWriters(cookie, of: info)) ?? false
+            let repliesForAll = (try? await ImageClients(store).repliesForSharedWriters(cookie, of: info)) ?? false
             loop.execute { [weak self] in
                 guard let self, closing == nil else { return }
-                isSpeaker
+                repliesForAll
                     ? acceptCommand(to: command, notification: notification) : image.acknowledge(notification, .empty)
             }
         }

@@ -24,23 +24,23 @@ extension ImageSession {
 
     private static func reopen(_ old: Backing, as cookie: UInt64, _ entry: ImageOwner) async throws(RBDError) -> Backing
     {
-        let images = Images(pool: old.connection)
-        let refusal = RBDError(errno: Errno.blocklisted, "image '\(images.displayName(old.info.name))' was changed")
-        guard var handleRecord = try await images.reopeningRecord(of: old.cookie, in: old.info),
-            let name = try await images.name(of: old.info.id)
+        let store = ImageStore(pool: old.connection)
+        let refusal = RBDError(errno: Errno.blocklisted, "image '\(store.displayName(old.info.name))' was changed")
+        guard var handleRecord = try await SessionRegistry(store).reopeningRecord(of: old.cookie, in: old.info),
+            let name = try await store.name(of: old.info.id)
         else { throw refusal }
         (handleRecord.client, handleRecord.mayReopen) = (cookie, false)
         var next = try await resolveAndWatch(name, at: nil, in: old.connection, cookie: cookie, as: handleRecord)
-        let own = Images(pool: next.pool)
+        let registry = SessionRegistry(ImageStore(pool: next.pool))
         do throws(RBDError) {
             guard next.info.id == old.info.id, next.info.header.lastRollback == old.info.header.lastRollback else {
                 throw refusal
             }
-            next.info.header.owner = try await own.replaceInstance(old.cookie, by: entry, in: next.info)
+            next.info.header.owner = try await registry.replaceInstance(old.cookie, by: entry, in: next.info)
             return next
         } catch {
             // After a timeout, the header may already name the new instance, which tries again.
-            if error.errno != Errno.timedOut { await own.unwatch(next.info, cookie: cookie, atSnapshot: false) }
+            if error.errno != Errno.timedOut { await next.unwatch() }
             throw error
         }
     }

@@ -30,11 +30,11 @@ extension ImageSession {
         let (claimant, peers) = try await loop.submit { [self] in (makeClaimant(), users.present) }.get()
         let inheritance = await former.claim(
             for: claimant, cookie: opened.cookie, peers: peers, yields: user.yields, of: opened.info,
-            in: Images(pool: opened.pool)
+            in: ImageStore(pool: opened.pool)
         ) { .now() < deadline }
         let isUsable = try await loop.submit { [self] in info.id == opened.info.id && image.inherit(inheritance) }.get()
         guard isUsable else {
-            throw RBDError(errno: Errno.inputOutput, "image '\(images.displayName(info.name))' cannot be taken over")
+            throw RBDError(errno: Errno.inputOutput, "image '\(store.displayName(info.name))' cannot be taken over")
         }
         return inheritance
     }

@@ -97,19 +97,13 @@ struct OwnershipRecords {
         var stored: [Bytes: Bytes] = [:]
         var marks: [(key: Bytes, leftAt: UInt64)] = []
         for output in outputs[first...first + 1] {
-            var reader = ByteReader(output)
-            let entries = try reader.readArray(atMost: Int(ImageLimits.listing)) { r throws(WireError) in
-                try KeyValue(from: &r)
-            }
+            let entries = try [KeyValue](decoding: output, atMost: Int(ImageLimits.listing))
             for entry in entries where stored.updateValue(entry.value, forKey: entry.key) == nil {
                 var value = ByteReader(entry.value)
                 if !Self.keys.contains(entry.key) { marks.append((entry.key, try value.readU64())) }
             }
         }
-        var reader = ByteReader(outputs[first + 2])
-        let watchers = try reader.readArray(atMost: OperationLimits.watchers) { r throws(WireError) in
-            try Watcher(from: &r)
-        }
+        let watchers = try [Watcher](decoding: outputs[first + 2])
         let paused = try stored[ImageNaming.pausedOwner].map(ImageOwner.init(decoding:))
         owner = try stored[ImageNaming.owner].map(ImageOwner.init(decoding:))
         pausedOwner = watchers.contains { $0.client == paused?.client } ? paused : nil

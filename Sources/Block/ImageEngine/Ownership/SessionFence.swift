@@ -4,17 +4,17 @@ import Wire
 
 /// Ends the writes that unresponsive sessions may still have in transit.
 package struct SessionFence: Sendable {
-    private let images: Images
+    private let store: ImageStore
     private let hasEnded: @Sendable (String) -> Bool
 
     /// `hasEnded` is true for the name of a process that has ended. Its sessions leave the blocklist sooner.
-    package init(_ images: Images, hasEnded: @escaping @Sendable (String) -> Bool = { _ in false }) {
-        (self.images, self.hasEnded) = (images, hasEnded)
+    package init(_ store: ImageStore, hasEnded: @escaping @Sendable (String) -> Bool = { _ in false }) {
+        (self.store, self.hasEnded) = (store, hasEnded)
     }
 
     /// Blocklists sessions, and waits until every PG with data of the image refuses their requests.
-    package func fence(_ sessions: [Images.OpenHandle], of info: ImageInfo) async throws(RBDError) {
-        let (pool, prefix) = (images.pool, Bytes(info.header.objectPrefix))
+    package func fence(_ sessions: [OpenHandle], of info: ImageInfo) async throws(RBDError) {
+        let (pool, prefix) = (store.pool, Bytes(info.header.objectPrefix))
         do throws(RADOSError) {
             let own = try await pool.client()
             for session in sessions where session.client != own {
@@ -28,15 +28,15 @@ package struct SessionFence: Sendable {
                 try await data.list(from: ListingPosition(part.upperBound), prefix: prefix)
             }
         } catch {
-            throw RBDError(error, images.displayName(info.name))
+            throw RBDError(error, store.displayName(info.name))
         }
     }
 
     /// Fences sessions, and removes their records.
-    package func evict(_ sessions: [Images.OpenHandle], of info: ImageInfo) async throws(RBDError) {
+    package func evict(_ sessions: [OpenHandle], of info: ImageInfo) async throws(RBDError) {
         guard !sessions.isEmpty else { return }
         try await fence(sessions, of: info)
         let forget: [ObjectOperation] = [.assertExists, .removeOmap(keys: sessions.map(\.key))]
-        _ = try await images.performGuarded(forget, on: info.headerObject, info.name)
+        _ = try await store.performGuarded(forget, on: info.headerObject, info.name)
     }
 }

@@ -21,22 +21,18 @@ struct SessionUsers: Sendable {
 
     /// Writes the users of a session to the header, and keeps the rest of its entry. If that fails, the users are only
     /// missing from reports.
-    static func store(_ peers: [String], of cookie: UInt64, inHeader id: String, of pool: any ObjectPool) async {
+    static func save(_ peers: [String], of cookie: UInt64, inHeader id: String, of pool: any ObjectPool) async {
         let (header, key) = (ImageNaming.header(id), ImageNaming.openHandleKey(cookie))
         for _ in 0..<ImageLimits.attempts {
             guard let outputs = try? await pool.perform([.getOmap(keys: [key])], on: header) else { return }
-            var reader = ByteReader(outputs.first ?? .empty)
-            let entries = try? reader.readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }
+            let entries = try? [KeyValue](decoding: outputs.first ?? .empty, atMost: 1)
             guard let before = entries?.first?.value, var record = try? OpenHandleRecord(decoding: before) else {
                 return
             }
             record.peers = peers
             do {
                 try await pool.perform(
-                    [
-                        .tryWhenFull, .assertExists, .compareOmap(key: key, expected: before),
-                        .setOmap(entries: [KeyValue(key, record.encoded)]),
-                    ], on: header)
+                    .swap(key, from: before, to: record.encoded, after: [.tryWhenFull, .assertExists]), on: header)
                 return
             } catch {
                 // This session may have just taken over the image.
@@ -61,7 +57,7 @@ extension ImageSession {
         users.isUpdatingHeader = true
         let (pool, id, cookie, loop, peers) = (backing.pool, info.id, cookie, loop, users.present)
         Task { [weak self] in
-            await SessionUsers.store(peers, of: cookie, inHeader: id, of: pool)
+            await SessionUsers.save(peers, of: cookie, inHeader: id, of: pool)
             loop.execute { [weak self] in
                 guard let self else { return }
                 users.listedInHeader = peers
@@ -76,22 +72,12 @@ extension ImageSession {
     /// Reserves a former name of the image in this pool, because some users still know the image by it. A failure is
     /// ignored.
     public func isUsed(byFormerName name: Name, of pool: RADOSPool) async {
-        try? await Images(pool: pool).note(cookie, asUserOf: name)
+        try? await FormerNames(ImageStore(pool: pool)).note(cookie, asUserOf: name)
     }
 }
 
-extension Images {
-    /// The users of the image through each session, by watch cookie.
-    public func users(of info: ImageInfo) async throws(RBDError) -> [UInt64: [String]] {
-        try await users(ofHeader: info.id, info.name)
-    }
-
-    /// The first user of each session, by watch cookie.
-    public func peers(of info: ImageInfo) async throws(RBDError) -> [UInt64: String] {
-        try await users(of: info).compactMapValues(\.first)
-    }
-
-    private func users(ofHeader id: String, _ name: Name) async throws(RBDError) -> [UInt64: [String]] {
+extension ImageClients {
+    func users(ofHeader id: String, _ name: Name) async throws(RBDError) -> [UInt64: [String]] {
         var peers: [UInt64: [String]] = [:]
         for handleRecord in try await openHandles(ofHeader: id, name) where !handleRecord.peers.isEmpty {
             if let watcher = handleRecord.watcher { peers[watcher.cookie] = handleRecord.peers }

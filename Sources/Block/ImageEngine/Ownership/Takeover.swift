@@ -191,45 +191,34 @@ package struct Takeover: Sendable {
 
     private mutating func notifyOthers(_ outputs: [Bytes]) throws(WireError) -> Step {
         guard outputs.count == 2 else { throw WireError("an answer is missing") }
-        var reader = ByteReader(outputs[0])
-        let entries = try reader.readArray(atMost: Int(ImageLimits.listing)) { r throws(WireError) in
-            try KeyValue(from: &r)
-        }
-        reader = ByteReader(outputs[1])
-        let watchers = try reader.readArray(atMost: OperationLimits.watchers) { r throws(WireError) in
-            try Watcher(from: &r)
-        }
+        let entries = try [KeyValue](decoding: outputs[0], atMost: Int(ImageLimits.listing))
+        let watchers = try [Watcher](decoding: outputs[1])
         var (silent, ended): ([UInt64], [UInt64]) = ([], [])
         if let previousCephOwner, !blocklistedClients.contains(previousCephOwner) { silent.append(previousCephOwner) }
         var hasSuspects = false
         awaitedClientKeys = []
         for entry in entries where entry.key != ImageNaming.openHandleKey(cookie) {
-            let handleRecord = try OpenHandleRecord(decoding: entry.value)
-            guard !blocklistedClients.contains(handleRecord.client), !acknowledgedClients.contains(entry.key),
-                handleRecord.client != previousCephOwner
-            else {
-                continue
-            }
-            let watcher = watchers.first {
-                $0.client == handleRecord.client && ImageNaming.openHandleKey($0.cookie) == entry.key
-            }
-            if claimant.sharedDevice?.replaces(handleRecord.sharedDevice) == true {
+            let handle = try OpenHandle(entry, among: watchers)
+            guard !blocklistedClients.contains(handle.client), !acknowledgedClients.contains(entry.key),
+                handle.client != previousCephOwner
+            else { continue }
+            if claimant.sharedDevice?.replaces(handle.record.sharedDevice) == true {
                 // Nothing in the header stops it, and a write may still be on its way there.
-                silent.append(handleRecord.client)
-            } else if let watcher, !claimant.hasEnded(watcher.name) {
+                silent.append(handle.client)
+            } else if let watcher = handle.watcher, !claimant.hasEnded(watcher.name) {
                 awaitedClientKeys.insert(entry.key)
                 if watcher.isOfCeph { cephClientKeys.insert(entry.key) }
-            } else if watcher != nil, !hasProbedDeadClients {
+            } else if handle.watcher != nil, !hasProbedDeadClients {
                 // The process may be in another container.
                 awaitedClientKeys.insert(entry.key)
                 hasSuspects = true
-            } else if watcher != nil {
+            } else if handle.watcher != nil {
                 // This includes clients that only read: until their watches expire, every command that notifies the
                 // watchers would wait for them.
-                ended.append(handleRecord.client)
+                ended.append(handle.client)
                 deadClients.append(entry.key)
-            } else if handleRecord.mayHaveWritten, !handleRecord.isOfCeph {
-                silent.append(handleRecord.client)
+            } else if handle.mayHaveWritten, !handle.isOfCeph {
+                silent.append(handle.client)
             }
         }
         for (instances, seconds) in [

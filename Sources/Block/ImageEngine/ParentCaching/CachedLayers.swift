@@ -48,7 +48,7 @@ final class CachedLayers: ParentReaderHost, ReplyReceiver, @unchecked Sendable {
     private func isStable(_ parent: ImageParent) async -> Bool {
         // Below this level, no setting could turn the cache off.
         guard await connection.level.supports(.parentCache),
-            await ParentStability(Images(pool: connection)).isStable(parent)
+            await ParentStability(ImageStore(pool: connection)).isStable(parent)
         else { return false }
         return await connection.hasNewestMap()
     }

@@ -6,19 +6,19 @@ import Wire
 /// A write changes a snapshot if its client does not know of that snapshot yet. A client reads the header after the
 /// header lists it as a writer. So a snapshot is stable, for good, once its image has had no possible writer.
 package struct ParentStability: Sendable {
-    private let images: Images
+    private let store: ImageStore
 
-    /// `images` are those of any pool of the cluster.
-    package init(_ images: Images) { self.images = images }
+    /// `store` is that of any pool of the cluster.
+    package init(_ store: ImageStore) { self.store = store }
 
     /// False after any error. A writer may be gone because it was blocklisted. So true holds only for reads with the
     /// map that is the newest when this returns: OSDs order these after that writer's last request.
     package func isStable(_ parent: ImageParent) async -> Bool {
-        guard let there = try? await images.images(in: parent.pool, parent.namespace),
+        guard let there = try? await store.neighbour(parent.pool, parent.namespace),
             let header = try? await there.header(of: parent.id, Name(parent.id)),
             header.snapshots.contains(where: { $0.id == parent.snap && !$0.isBeingRemoved }),
             header.move == nil, !header.isImporting,
-            let handles = try? await there.openHandles(ofHeader: parent.id, Name(parent.id))
+            let handles = try? await ImageClients(there).openHandles(ofHeader: parent.id, Name(parent.id))
         else { return false }
         var writers = handles.filter { $0.mayHaveWritten && ($0.watcher != nil || $0.needsBlocklisting(of: header)) }
             .map(\.client)

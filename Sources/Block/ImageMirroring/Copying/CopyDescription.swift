@@ -23,7 +23,7 @@ extension CopyDescription {
             globalID: source.mirror.globalID, term: source.mirror.term, name: source.info.name,
             size: source.snapshots.first?.size ?? header.size, layout: header.layout,
             hasExclusiveLock: header.hasExclusiveLock)
-        if let id = header.dataPool { dataPool = try? await source.images.pool.neighbour(id, namespace: "").name }
+        if let id = header.dataPool { dataPool = try? await source.store.pool.neighbour(id, namespace: "").name }
     }
 }
 
@@ -41,37 +41,37 @@ extension PoolMirror {
         var options = ImageOptions(layout: description.layout)
         options.isShared = !description.hasExclusiveLock
         options.clonesWholeObjects = parent?.hasWholeObjects
-        if let pool = description.dataPool, (try? await images.pool.number(ofPool: pool)) != nil {
+        if let pool = description.dataPool, (try? await store.pool.number(ofPool: pool)) != nil {
             options.dataPool = pool
         }
         var record = ImageMirror(globalID: description.globalID, role: .secondary, term: description.term)
         record.content = .equal(nil)
         func prepare(_ id: String) async throws(RBDError) {
-            let features = (try await images.header(of: id, name)?.features ?? 0) | ImageFeature.mirrored
+            let features = (try await store.header(of: id, name)?.features ?? 0) | ImageFeature.mirrored
             let entries = [
                 KeyValue(ImageNaming.mirror, record.encoded),
                 KeyValue(ImageNaming.features, ImageNaming.number(features)),
             ]
-            try await images.perform([.assertExists, .setOmap(entries: entries)], on: ImageNaming.header(id), name)
+            try await store.perform([.assertExists, .setOmap(entries: entries)], on: ImageNaming.header(id), name)
         }
         do throws(RBDError) {
             if let parent {
-                _ = try await images.clone(
-                    parent.snapshot, of: parent.image, to: name, in: images, options: options, prepare: prepare)
+                _ = try await ImageClones(store).clone(
+                    parent.snapshot, of: parent.image, to: name, in: store, options: options, prepare: prepare)
             } else {
-                _ = try await images.create(
+                _ = try await ImageCreator(store).create(
                     name, size: description.size, options: options, parent: nil, prepare: prepare)
             }
         } catch {
             // An interrupted attempt may have created the copy.
             guard error.errno == Errno.exists else { throw error }
         }
-        guard let copy = MirroredImage(try await images.info(name), in: images),
+        guard let copy = MirroredImage(try await store.info(name), in: store),
             copy.mirror.globalID == description.globalID
         else {
             throw RBDError(
                 errno: Errno.exists,
-                "another image is called '\(images.displayName(name))' here: rename or remove one of the two")
+                "another image is called '\(store.displayName(name))' here: rename or remove one of the two")
         }
         try await copy.requestReconciliation()
         return copy

@@ -36,7 +36,7 @@ struct CopyJob {
             "\(actor) does not own \(copy.label): \(copy.mirror)")
     }
 
-    private var images: Images { copy.images.acting(as: actor) }
+    private var store: ImageStore { copy.store.acting(as: actor) }
 
     /// Rolls the copy back to the given snapshot of the source. With nil, empties the copy.
     mutating func reset(to snapshot: ImageSnapshot?) async throws(RBDError) {
@@ -61,7 +61,8 @@ struct CopyJob {
         let limit = try await rateLimit()
         await progress(start, size.rawValue, before)
         if copy.info.header.size != size || copy.info.header.isShrinking {
-            try await images.pinned(to: copy.info).resize(copy.info.name, to: size, allowShrink: true)
+            try await ImageResize(of: copy.info.name, in: store.pinned(to: copy.info), to: size, allowShrink: true)
+                .run()
         }
         bytes += try await mirror.local.withImage(copy.info.name, at: nil, as: actor) { image, info throws(RBDError) in
             guard info.id == copy.info.id else { throw .contended(copy.label) }
@@ -83,7 +84,7 @@ struct CopyJob {
         }
         if isResumable, copy.mirror.content == content {
             var offset = ByteReader(
-                try await images.value(ImageNaming.mirrorOffset, of: copy.info.headerObject) ?? .empty)
+                try await store.value(ImageNaming.mirrorOffset, of: copy.info.headerObject) ?? .empty)
             return (try? offset.readU64()) ?? 0
         }
         try await reset(to: difference.from)
@@ -101,9 +102,9 @@ struct CopyJob {
         var next = copy.mirror
         next.content = .equal(to.created)
         try await copy.reloaded().vacateName(to.name, as: actor)
-        _ = try await images.takeSealedSnapshots(of: [copy.info], as: to.name) { _, snapshot in
+        _ = try await AtomicSnapshots(store).takeSealedSnapshots(of: [copy.info], as: to.name) { _, snapshot in
             (snapshot.created, snapshot.isProtected) = (to.created, to.isProtected)
-            let mark = difference.scheduledTime.map { Images.scheduledMark(ofCopy: snapshot.id, for: $0) }
+            let mark = difference.scheduledTime.map { ScheduledSnapshots.scheduledMark(ofCopy: snapshot.id, for: $0) }
             return copy.steps(storing: next)
                 + [difference.annotation?.step(for: snapshot), mark.map { .setOmap(entries: [$0]) }].compactMap(\.self)
         }
@@ -119,11 +120,10 @@ struct CopyJob {
     /// The rate limit in bytes per second, from the image's settings or else the pool's; 0 for none.
     private func rateLimit() async throws(RBDError) -> UInt64 {
         let name = ImageSetting.mirrorRate.name
-        var value = try await images.settings(of: copy.info)[name]
+        var value = try await ImageMetadata(store).settings(of: copy.info)[name]
         if value == nil {
-            let whole: Images
-            do { whole = try await images.images(in: images.poolID, "") } catch { throw RBDError(error, copy.label) }
-            value = try await whole.poolSettings()[name]
+            let whole = try await store.neighbour(store.poolID, "", for: copy.label)
+            value = try await ImageMetadata(whole).poolSettings()[name]
         }
         return value.flatMap(ImageSetting.number) ?? 0
     }
@@ -137,7 +137,7 @@ extension MirroredImage {
     func vacateName(_ name: Name, as actor: ImageActor) async throws(RBDError) {
         guard let other = info.header.snapshots.first(where: { $0.name == name }) else { return }
         guard !other.isBeingRemoved else { return try await remove([other]) }
-        try await images.acting(as: actor).pinned(to: info).renameSnapshot(
+        try await ImageSnapshots(store.acting(as: actor).pinned(to: info)).renameSnapshot(
             name, of: info.name, to: Name("\(name.text.prefix(48))-only-here-\(other.id)"))
     }
 }

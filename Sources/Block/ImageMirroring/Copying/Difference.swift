@@ -20,7 +20,7 @@ extension Difference {
     init(of source: MirroredImage, from: ImageSnapshot?, to: ImageSnapshot) async throws(RBDError) {
         self.init(from: from, to: to)
         if to.service == nil {
-            scheduledTime = try await source.images.scheduledTimes(of: source.info)[to.id]
+            scheduledTime = try await ScheduledSnapshots(source.store).scheduledTimes(of: source.info)[to.id]
         } else {
             annotation = try await source.annotation(of: to)
         }
@@ -52,11 +52,11 @@ final class DifferenceWriter {
         (self.image, self.copy, self.start, position) = (image, copy, start, start)
         (self.isEmpty, self.bytesPerSecond, self.onCheckpoint) = (isEmpty, bytesPerSecond, onCheckpoint)
         writer = ImageWriter(image)
-        (lastCheckpoint, limitedUntil) = (copy.images.now().inSeconds, 0)
+        (lastCheckpoint, limitedUntil) = (copy.store.now().inSeconds, 0)
     }
 
     /// The time in seconds.
-    var now: Double { copy.images.now().inSeconds }
+    var now: Double { copy.store.now().inSeconds }
 
     /// Writes the next part. Parts must be in the order of the image.
     func write(_ part: ImagePart, at offset: UInt64) async throws(RBDError) {
@@ -86,7 +86,7 @@ final class DifferenceWriter {
         let (now, cost) = (now, Double(count) / Double(bytesPerSecond))
         // The upper bound prevents a long pause after the clock was set back.
         limitedUntil = min(max(limitedUntil, now - 0.1), now + 0.1) + cost
-        if limitedUntil - now > 0.02 { await copy.images.pause(.seconds(limitedUntil - now)) }
+        if limitedUntil - now > 0.02 { await copy.store.pause(.seconds(limitedUntil - now)) }
     }
 
     private func storeCheckpoint() async throws(RBDError) {

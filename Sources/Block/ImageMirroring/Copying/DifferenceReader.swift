@@ -27,7 +27,9 @@ struct DifferenceReader {
         from start: UInt64 = 0, _ body: (any ImageAccess, [Range<UInt64>]) async throws(RBDError) -> Void
     ) async throws(RBDError) {
         let ids = [difference.to.id] + (difference.from.map { [$0.id] } ?? [])
-        let ranges = try await source.images.occupied(source.info, at: ids).map { $0.clamped(to: start..<UInt64.max) }
+        let ranges = try await DataObjects(source.store).occupied(source.info, at: ids).map {
+            $0.clamped(to: start..<UInt64.max)
+        }
         try await site.withImage(source.info.name, at: difference.to.name, as: .user) { image, info throws(RBDError) in
             guard info.id == source.info.id,
                 info.header.snapshots.contains(where: { $0.id == difference.to.id && $0.name == difference.to.name })

@@ -29,9 +29,10 @@ extension PoolMirror {
     /// Gives a copy the metadata and the snapshot limit of its source.
     func syncSettings(_ source: MirroredImage, _ seen: MirroredImage) async throws(RBDError) -> MirroredImage {
         let (wanted, limit) = (
-            try await source.images.metadata(of: source.info, beginningWith: ""), source.info.header.snapshotLimit
+            try await ImageMetadata(source.store).metadata(of: source.info, beginningWith: ""),
+            source.info.header.snapshotLimit
         )
-        let present = try await images.metadata(of: seen.info, beginningWith: "")
+        let present = try await ImageMetadata(store).metadata(of: seen.info, beginningWith: "")
         let gone = Set(present.map(\.key)).subtracting(wanted.map(\.key)).sorted().map(ImageNaming.metadataKey)
         let changed = Set(wanted).subtracting(present).sorted { $0.key < $1.key }
             .map { KeyValue(ImageNaming.metadataKey($0.key), Bytes($0.value)) }
@@ -54,14 +55,14 @@ extension PoolMirror {
         let own = copy.snapshots.filter { $0.service == nil }
         let gone = own.filter { source.counterpart(of: $0) == nil }
         // If this site has a snapshot schedule, its retention decides when scheduled snapshots are removed.
-        let isScheduled = !gone.isEmpty ? try await images.hasSnapshotSchedule(copy.info) : false
-        let scheduled = isScheduled ? try await images.scheduledTimes(of: copy.info) : [:]
+        let isScheduled = !gone.isEmpty ? try await SnapshotSchedules(store).hasSnapshotSchedule(copy.info) : false
+        let scheduled = isScheduled ? try await ScheduledSnapshots(store).scheduledTimes(of: copy.info) : [:]
         for var snapshot in gone where scheduled[snapshot.id] == nil {
             guard try await copy.annotation(of: snapshot) != .kept else { continue }
             if snapshot.isProtected {
                 // Keep the snapshot if local clones depend on it.
-                guard try await images.children(of: copy.info, at: snapshot.id).isEmpty else { continue }
-                try await images.protectSnapshot(snapshot, of: copy.info, false)
+                guard try await ImageClones(store).children(of: copy.info, at: snapshot.id).isEmpty else { continue }
+                try await ImageSnapshots(store).protectSnapshot(snapshot, of: copy.info, false)
                 snapshot.isProtected = false
             }
             try await copy.remove([snapshot])
@@ -69,21 +70,23 @@ extension PoolMirror {
         for snapshot in own {
             guard let original = source.counterpart(of: snapshot) else { continue }
             if original.isProtected != snapshot.isProtected,
-                original.isProtected ? true : try await images.children(of: copy.info, at: snapshot.id).isEmpty
+                original.isProtected
+                    ? true : try await ImageClones(store).children(of: copy.info, at: snapshot.id).isEmpty
             {
-                try await images.protectSnapshot(snapshot, of: copy.info, original.isProtected)
+                try await ImageSnapshots(store).protectSnapshot(snapshot, of: copy.info, original.isProtected)
             }
             guard original.name != snapshot.name else { continue }
-            try await copy.reloaded().vacateName(original.name, as: images.actor)
+            try await copy.reloaded().vacateName(original.name, as: store.actor)
             // Look the snapshot up again, because `vacateName` may have renamed it.
             guard let now = try await copy.reloaded().counterpart(of: original) else { continue }
-            try await images.pinned(to: copy.info).renameSnapshot(now.name, of: copy.info.name, to: original.name)
+            try await ImageSnapshots(store.pinned(to: copy.info)).renameSnapshot(
+                now.name, of: copy.info.name, to: original.name)
         }
     }
 
     private func syncGroup(_ source: MirroredImage, _ copy: MirroredImage) async throws(RBDError) {
-        let groups = ImageGroups(images.pinned(to: copy.info), pool: images.poolID)
-        let wanted = try await ImageGroups(source.images, pool: source.images.poolID).group(of: source.info)?.name
+        let groups = ImageGroups(store.pinned(to: copy.info))
+        let wanted = try await ImageGroups(source.store).group(of: source.info)?.name
         let present = try await groups.group(of: copy.info)?.name
         guard wanted != present else { return }
         if let present { try await groups.remove(copy.info.name, from: present) }
@@ -95,9 +98,11 @@ extension PoolMirror {
     private func syncFeatures(_ source: MirroredImage, _ copy: MirroredImage) async throws(RBDError) {
         guard !Self.isBehind(copy, source) else { return }
         let (original, own) = (source.info.header, copy.info.header)
-        if own.parent != nil, original.parent == nil { try await images.pinned(to: copy.info).flatten(copy.info.name) }
+        if own.parent != nil, original.parent == nil {
+            try await CloneFlattener(store.pinned(to: copy.info)).flatten(copy.info.name)
+        }
         if original.hasExclusiveLock != own.hasExclusiveLock {
-            try await images.pinned(to: copy.info).setFeatures(
+            try await FeatureEditor(store.pinned(to: copy.info)).setFeatures(
                 [.exclusiveLock], original.hasExclusiveLock, of: copy.info.name)
         }
     }
@@ -105,7 +110,7 @@ extension PoolMirror {
     private func syncName(_ source: MirroredImage, _ copy: MirroredImage) async throws(RBDError) {
         guard source.info.name != copy.info.name else { return }
         try await vacateName(of: source)
-        do { try await images.pinned(to: copy.info).rename(copy.info.name, to: source.info.name) } catch {
+        do { try await ImageNames(store.pinned(to: copy.info)).rename(copy.info.name, to: source.info.name) } catch {
             guard error.errno == Errno.exists else { throw error }
             throw RBDError(
                 errno: Errno.exists,
@@ -116,11 +121,11 @@ extension PoolMirror {
 
     /// Renames another copy that still has the name of this source. Otherwise, two images could not swap their names.
     private func vacateName(of source: MirroredImage) async throws(RBDError) {
-        guard let other = try? await MirroredImage(source.info.name, in: images), other.mirror.role == .secondary,
-            let original = try await ListedImage(other.mirror.globalID, in: source.images).image,
+        guard let other = try? await MirroredImage(source.info.name, in: store), other.mirror.role == .secondary,
+            let original = try await ListedImage(other.mirror.globalID, in: source.store).image,
             original.info.name != other.info.name
         else { return }
-        try await images.acting(as: .mirrorWorker(other.mirror.worker)).pinned(to: other.info).rename(
+        try await ImageNames(store.acting(as: .mirrorWorker(other.mirror.worker)).pinned(to: other.info)).rename(
             other.info.name, to: Name("renaming-\(other.info.id)"))
         try await other.requestReconciliation()
     }
@@ -136,13 +141,13 @@ extension PoolMirror {
     /// Removes the expired copies that `discard` has moved to the trash. Returns the failures.
     func purgeDiscardedCopies() async throws(RBDError) -> [RBDError] {
         var selected: [(id: String, entry: TrashEntry)] = []
-        for (id, entry) in try await images.trash() where entry.keptUntil <= images.now() {
+        for (id, entry) in try await ImageTrash(store).listEntries() where entry.keptUntil <= store.now() {
             // If a user has restored the image and trashed it again, its expiry time differs from the annotation. Such
             // an image is not purged.
-            let annotation = try await images.annotation(Self.expiryAnnotation, ofID: id, entry.name)
+            let annotation = try await ImageMetadata(store).annotation(Self.expiryAnnotation, ofID: id, entry.name)
             if annotation == Bytes("\(entry.keptUntil.seconds)") { selected.append((id, entry)) }
         }
-        return await images.purge(selected, isForced: false)
+        return await ImageTrash(store).purge(selected, isForced: false)
     }
 
     /// The header annotation that holds the expiry time of a discarded copy.
@@ -150,19 +155,19 @@ extension PoolMirror {
 
     /// Moves a mirrored image to the trash. A copy whose initial sync never finished is removed instead.
     func moveToTrash(_ image: MirroredImage, as actor: ImageActor, expires: Bool = false) async throws(RBDError) {
-        let images = images.pinned(to: image.info)
-        let (name, groups) = (image.info.name, ImageGroups(images, pool: images.poolID))
+        let store = store.pinned(to: image.info)
+        let (name, groups) = (image.info.name, ImageGroups(store))
         if let group = try await groups.group(of: image.info)?.name { try await groups.remove(name, from: group) }
-        let until = Timestamp(seconds: images.now().seconds + MirrorLimits.trashSeconds, nanoseconds: 0)
-        if expires, await images.pool.level.supports(.expiringCopies) {
-            let old = try await images.annotation(Self.expiryAnnotation, ofID: image.info.id, name)
-            _ = try await images.replaceAnnotation(
+        let until = Timestamp(seconds: store.now().seconds + MirrorLimits.trashSeconds, nanoseconds: 0)
+        if expires, await store.pool.level.supports(.expiringCopies) {
+            let old = try await ImageMetadata(store).annotation(Self.expiryAnnotation, ofID: image.info.id, name)
+            _ = try await ImageMetadata(store).replaceAnnotation(
                 Self.expiryAnnotation, old, with: Bytes("\(until.seconds)"), ofID: image.info.id, name)
         }
         guard image.mirror.isCopy, image.mirror.base == nil, image.snapshots.isEmpty else {
-            return try await images.acting(as: actor).moveToTrash(name, keptUntil: until)
+            return try await ImageTrash(store.acting(as: actor)).moveToTrash(name, keptUntil: until)
         }
-        try await images.acting(as: actor).remove(name)
+        try await ImageRemover(store.acting(as: actor)).remove(name)
     }
 
     /// Cleans up after an image has left the mirror. True if its directory entry can be removed.
@@ -172,9 +177,9 @@ extension PoolMirror {
             guard mirror.globalID == globalID else { return true }
             // Keep the entry of a trashed primary, because a user may restore the image.
             guard mirror.isCopy || mirror.role == .split else { return false }
-            try await MirrorRecordWriter(images).storeMirror(nil, of: info)
+            try await MirrorRecordWriter(store).storeMirror(nil, of: info)
         }
-        try await removeRounds(of: try await images.info(ofID: info.id))
+        try await removeRounds(of: try await ImageTrash(store).info(ofID: info.id))
         return true
     }
 }

@@ -32,7 +32,7 @@ extension PoolMirror {
         try await requireNoRunningCommand(on: seen)
         guard let newest = source.rounds.last else { return (seen, 0) }
         var job = try await CopyJob(
-            seen, of: self, worker: MirrorWorker.service(images.randomID()), term: source.mirror.term)
+            seen, of: self, worker: MirrorWorker.service(store.randomID()), term: source.mirror.term)
         job.progress = progress
         let chain = source.snapshots.filter { $0.id <= newest.id }
         while true {
@@ -55,8 +55,8 @@ extension PoolMirror {
     /// Throws EBUSY while a command writes to the copy.
     private func requireNoRunningCommand(on copy: MirroredImage) async throws(RBDError) {
         guard MirrorWorker.isCommand(copy.mirror.worker) else { return }
-        let age = directory.age(of: UInt64(try await images.changed(copy.info).seconds))
-        guard try await images.watchers(of: copy.info).isEmpty, age >= MirrorLimits.silenceSeconds else {
+        let age = directory.age(of: UInt64(try await store.headerModificationTime(copy.info).seconds))
+        guard try await store.watchers(of: copy.info).isEmpty, age >= MirrorLimits.silenceSeconds else {
             throw RBDError(errno: Errno.busy, "a command is writing to '\(copy.label)'")
         }
     }
@@ -70,7 +70,7 @@ extension PoolMirror {
             guard case .group(_, let members)? = try await copy.annotation(of: round) else { return round }
             var isComplete = true
             for id in members where isComplete && id != copy.mirror.globalID {
-                isComplete = try await ListedImage(id, in: images).image?.round(round.name) != nil
+                isComplete = try await ListedImage(id, in: store).image?.round(round.name) != nil
             }
             if isComplete { return round }
         }
@@ -84,7 +84,7 @@ extension PoolMirror {
         let copy = try await seen.updateRecord { $0.base = base.name }
         let old = copy.rounds(before: base)
         guard !old.isEmpty else { return copy }
-        let needs = try await images.needs(of: old, in: copy.info)
+        let needs = try await ScheduledSnapshots(store).reasonsToKeep(of: old, in: copy.info)
         try await copy.remove(old.filter { needs[$0.id] != .isRead })
         return try await copy.reloaded()
     }
@@ -95,7 +95,7 @@ extension PoolMirror {
     private func parent(of snapshot: ImageSnapshot?, of source: MirroredImage) async throws(RBDError) -> (
         image: MirroredImage, snapshot: ImageSnapshot
     )? {
-        let there = source.images
+        let there = source.store
         guard let parent = snapshot?.parent, parent.pool == there.poolID, parent.namespace == there.namespace,
             let name = try await there.name(of: parent.id), let header = try await there.header(of: parent.id, name),
             let image = MirroredImage(ImageInfo(name: name, id: parent.id, header: header), in: there),
@@ -108,7 +108,7 @@ extension PoolMirror {
     /// still being copied.
     func parentCopy(for source: MirroredImage) async throws(RBDError) -> Parent? {
         guard let (parent, snapshot) = try await parent(of: source.snapshots.first, of: source) else { return nil }
-        let copy = try await ListedImage(parent.mirror.globalID, in: images).image
+        let copy = try await ListedImage(parent.mirror.globalID, in: store).image
         if let copy, let own = copy.counterpart(of: snapshot) {
             return Parent(
                 image: copy.info.name, snapshot: own.name, hasWholeObjects: source.info.header.hasWholeObjects)
@@ -128,7 +128,7 @@ extension PoolMirror {
             own.overlap >= min(sourceParent.overlap, snapshot.size),
             let (_, wanted) = try await parent(of: snapshot, of: source)
         else { return false }
-        let snapshots = try await images.header(of: own.id, Name(own.id))?.snapshots ?? []
+        let snapshots = try await store.header(of: own.id, Name(own.id))?.snapshots ?? []
         return snapshots.contains { $0.id == own.snap && $0.created == wanted.created }
     }
 }

@@ -72,7 +72,7 @@ extension PoolMirror {
     package func exportSeed(_ name: Name, progress: Progress?, write: (Bytes) throws(RBDError) -> Void)
         async throws(RBDError)
     {
-        let source = try await MirroredImage(name, in: images)
+        let source = try await MirroredImage(name, in: store)
         guard !source.mirror.isCopy, let newest = source.rounds.last else {
             throw .invalid("image '\(source.label)' is not the primary: export it at the other site")
         }
@@ -116,7 +116,7 @@ extension PoolMirror {
         try await requireMode()
         let seed = SeedReader(read)
         let head = try seed.readHeader()
-        let known = try await ListedImage(head.description.globalID, in: images).image
+        let known = try await ListedImage(head.description.globalID, in: store).image
         if let known, known.mirror.role != .secondary || !known.rounds.isEmpty {
             throw RBDError(errno: Errno.exists, "image '\(known.label)' is complete here already, and needs no seed")
         }
@@ -143,7 +143,7 @@ extension PoolMirror {
         for _ in 1..<ImageLimits.attempts {
             do {
                 return try await CopyJob(
-                    try await copy.reloaded(), of: self, worker: MirrorWorker.command(images.randomID()),
+                    try await copy.reloaded(), of: self, worker: MirrorWorker.command(store.randomID()),
                     term: description.term)
             } catch { guard error.errno == Errno.busy else { throw error } }
         }

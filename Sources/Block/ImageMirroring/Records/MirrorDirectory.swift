@@ -28,11 +28,11 @@ package struct MirrorDirectory: Sendable {
         package var hasService: Bool
     }
 
-    private let images: Images
+    private let store: ImageStore
 
-    package init(_ images: Images) { self.images = images }
+    package init(_ store: ImageStore) { self.store = store }
 
-    private var now: UInt64 { UInt64(images.now().seconds) }
+    private var now: UInt64 { UInt64(store.now().seconds) }
 
     // MARK: The mode
 
@@ -48,7 +48,7 @@ package struct MirrorDirectory: Sendable {
     func setMode(_ mode: MirrorMode) async throws(RBDError) { try await set("mode") { $0.writeString(mode.rawValue) } }
 
     /// Removes everything, which disables mirroring.
-    func remove() async throws(RBDError) { try await images.removeObject(ImageNaming.mirrorDirectory, "") }
+    func remove() async throws(RBDError) { try await store.removeObject(ImageNaming.mirrorDirectory, "") }
 
     // MARK: Images
 
@@ -79,12 +79,11 @@ package struct MirrorDirectory: Sendable {
         let old = try await entry(of: image)
         guard old == nil || old?.id == id else { return }
         let key = Bytes(Self.key(image))
-        let steps: [ObjectOperation] = [
-            .create(exclusive: false), .compareOmap(key: key, expected: old.map(Self.value)),
-            .setOmap(entries: [KeyValue(key, Self.value(Entry(id: id, revision: images.randomID())))]),
-        ]
+        let steps: [ObjectOperation] = .swap(
+            key, from: old.map(Self.value), to: Self.value(Entry(id: id, revision: store.randomID())),
+            after: [.create(exclusive: false)])
         // If the guard fails, another client has just changed the revision, which has the same effect.
-        _ = try await images.performGuarded(steps, on: ImageNaming.mirrorDirectory, "")
+        _ = try await store.performGuarded(steps, on: ImageNaming.mirrorDirectory, "")
     }
 
     func removeEntry(_ entry: Entry, of image: UniqueID) async throws(RBDError) {
@@ -93,7 +92,7 @@ package struct MirrorDirectory: Sendable {
             .compareOmap(key: key, expected: Self.value(entry)),
             .removeOmap(keys: [key, Bytes("schedule_" + entry.id)]),
         ]
-        _ = try await images.performGuarded(steps, on: ImageNaming.mirrorDirectory, "")
+        _ = try await store.performGuarded(steps, on: ImageNaming.mirrorDirectory, "")
     }
 
     // MARK: Schedules
@@ -132,7 +131,7 @@ package struct MirrorDirectory: Sendable {
             .assertExists, .compareOmap(key: key, expected: value(old)),
             value(new).map { .setOmap(entries: [KeyValue(key, $0)]) } ?? .removeOmap(keys: [key]),
         ]
-        guard try await images.performGuarded(steps, on: ImageNaming.mirrorDirectory, "") else {
+        guard try await store.performGuarded(steps, on: ImageNaming.mirrorDirectory, "") else {
             throw RBDError(errno: Errno.busy, "another command is changing the schedules: try again")
         }
     }
@@ -143,9 +142,8 @@ package struct MirrorDirectory: Sendable {
             // Read the exact key, because the pool-wide key is a prefix of every image's key.
             if let own = try await value("schedule_" + key, Self.schedules) { return own }
         }
-        guard !images.namespace.isEmpty else { return [MirrorLimits.defaultSchedule] }
-        let whole: Images
-        do { whole = try await images.images(in: images.poolID, "") } catch { throw RBDError(error, "") }
+        guard !store.namespace.isEmpty else { return [MirrorLimits.defaultSchedule] }
+        let whole = try await store.neighbour(store.poolID, "", for: "")
         return try await MirrorDirectory(whole).schedules(applyingTo: "")
     }
 
@@ -212,8 +210,8 @@ package struct MirrorDirectory: Sendable {
     private func values<Value>(
         _ prefix: String, _ read: (inout ByteReader) throws(WireError) -> Value
     ) async throws(RBDError) -> [String: Value] {
-        let found = try await images.entries(
-            of: ImageNaming.mirrorDirectory, prefix: Bytes(prefix), "the mirror of '\(images.pool.name)'"
+        let found = try await store.entries(
+            of: ImageNaming.mirrorDirectory, prefix: Bytes(prefix), "the mirror of '\(store.pool.name)'"
         ) { entry throws(WireError) in
             (String(entry.key[prefix.utf8.count..<entry.key.count]), try Self.decoded(entry.value, read))
         }
@@ -223,20 +221,20 @@ package struct MirrorDirectory: Sendable {
     private func value<Value>(_ key: String, _ read: (inout ByteReader) throws(WireError) -> Value)
         async throws(RBDError) -> Value?
     {
-        guard let bytes = try await images.value(Bytes(key), of: ImageNaming.mirrorDirectory) else { return nil }
-        do { return try Self.decoded(bytes, read) } catch { throw images.unreadableRecordError(error) }
+        guard let bytes = try await store.value(Bytes(key), of: ImageNaming.mirrorDirectory) else { return nil }
+        do { return try Self.decoded(bytes, read) } catch { throw store.unreadableRecordError(error) }
     }
 
     private func set(_ key: String, _ write: (inout ByteWriter) -> Void) async throws(RBDError) {
         let steps: [ObjectOperation] = [
             .create(exclusive: false), .setOmap(entries: [KeyValue(Bytes(key), Self.encoded(write))]),
         ]
-        try await images.perform(steps, on: ImageNaming.mirrorDirectory, "")
+        try await store.perform(steps, on: ImageNaming.mirrorDirectory, "")
     }
 
     /// Changes the directory. Does nothing if mirroring has been disabled.
     private func change(_ steps: [ObjectOperation]) async throws(RBDError) {
-        _ = try await images.performGuarded([.assertExists] + steps, on: ImageNaming.mirrorDirectory, "")
+        _ = try await store.performGuarded([.assertExists] + steps, on: ImageNaming.mirrorDirectory, "")
     }
 }
 
@@ -248,7 +246,7 @@ package enum MirrorMode: String, CaseIterable, Sendable {
     case pool
 }
 
-extension Images {
+extension ImageStore {
     /// One value of an object's omap; nil if it or the object does not exist.
     func value(_ key: Bytes, of object: ObjectName) async throws(RBDError) -> Bytes? {
         let outputs: [Bytes]
@@ -256,10 +254,7 @@ extension Images {
             if error.isAnswer, error.errno == Errno.noEntry { return nil }
             throw RBDError(errno: error.errno, "the mirror of '\(pool.name)': \(error.description)")
         }
-        var reader = ByteReader(outputs.first ?? .empty)
-        do {
-            return try reader.readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }.first?.value
-        } catch {
+        do { return try [KeyValue](decoding: outputs.first ?? .empty, atMost: 1).first?.value } catch {
             throw unreadableRecordError(error)
         }
     }

@@ -7,9 +7,10 @@ import Wire
 /// Replaces the mirror record of an image under its `ChangeLease`. When it returns, every writer has applied the new
 /// record or is blocklisted.
 struct MirrorRecordWriter: Sendable {
-    private let images: Images
+    private let store: ImageStore
+    private var clients: ImageClients { ImageClients(store) }
 
-    init(_ images: Images) { self.images = images.acting(as: .mirror) }
+    init(_ store: ImageStore) { self.store = store.acting(as: .mirror) }
 
     /// Replaces the record in `info`; nil ends mirroring. See `MirroredImage.transition`.
     func storeMirror(
@@ -17,13 +18,8 @@ struct MirrorRecordWriter: Sendable {
         isWitnessed: Bool? = nil
     ) async throws(RBDError) {
         try await requireNoOpenHandles(of: info, exclusion)
-        let lease = try await images.takeLease(on: info, pausing: true)
-        do throws(RBDError) {
+        try await store.withLease(on: info, pausing: true) { lease throws(RBDError) in
             try await storeMirror(next, of: info, exclusion, isWitnessed, lease)
-            try await images.release(lease, info.name)
-        } catch {
-            try? await images.release(lease, info.name)
-            throw error
         }
     }
 
@@ -31,8 +27,8 @@ struct MirrorRecordWriter: Sendable {
         _ next: ImageMirror?, of seen: ImageInfo, _ exclusion: MirroredImage.Exclusion, _ isWitnessed: Bool?,
         _ lease: ChangeLease
     ) async throws(RBDError) {
-        guard let header = try await images.header(of: seen.id, seen.name) else {
-            throw .notFound(images.displayName(seen.name))
+        guard let header = try await store.header(of: seen.id, seen.name) else {
+            throw .notFound(store.displayName(seen.name))
         }
         let before = (mirror: seen.header.mirror, features: header.features)
         var features = header.features & ~(ImageFeature.mirrored | ImageFeature.witnessed)
@@ -46,14 +42,12 @@ struct MirrorRecordWriter: Sendable {
                 new.map { .setOmap(entries: [KeyValue(ImageNaming.mirror, $0.encoded)]) }
                     ?? .removeOmap(keys: [ImageNaming.mirror, ImageNaming.mirrorOffset]),
             ]
-            guard try await images.performGuarded(steps, on: seen.headerObject, seen.name) else {
-                throw .contended(images.displayName(seen.name))
-            }
+            try await store.performUncontended(steps, on: seen.headerObject, seen.name)
         }
         // Only mirror jobs open a copy. Blocklist them, because they may wait forever for an unreachable site.
         if before.mirror?.isCopy == true {
-            let jobs = try await images.openHandles(of: seen)
-            try await images.blocklist(jobs, of: seen, for: lease)
+            let jobs = try await clients.openHandles(of: seen)
+            try await clients.blocklist(jobs, of: seen, for: lease)
             try await replace(before.mirror, with: next, features)
             // Another job may have opened the image just now. That is safe, because the job reads the new record before
             // it writes.
@@ -63,13 +57,13 @@ struct MirrorRecordWriter: Sendable {
         do throws(RBDError) {
             // A Ceph client may have opened the image just now, and it would ignore the new record.
             if exclusion != .nobody { try await requireNoOpenHandles(of: seen, .cephClients) }
-            let silent = try await images.notifyWriters(
-                of: seen, for: lease, nil, undone: "image '\(images.displayName(seen.name))'")
+            let silent = try await clients.notifyWriters(
+                of: seen, for: lease, nil, undone: "image '\(store.displayName(seen.name))'")
             let writers = silent.filter(\.mayHaveWritten)
             if before.mirror == nil {
-                try await images.blocklistAllowingReopen(writers, of: seen, for: lease)
+                try await clients.blocklistAllowingReopen(writers, of: seen, for: lease)
             } else {
-                try await images.blocklist(writers, of: seen, for: lease)
+                try await clients.blocklist(writers, of: seen, for: lease)
             }
         } catch {
             // Undo the enabling: a gateway of an earlier release does not reply, and would keep writing.
@@ -78,24 +72,24 @@ struct MirrorRecordWriter: Sendable {
         }
     }
 
-    private func removeRecords(_ jobs: [Images.OpenHandle], of info: ImageInfo) async throws(RBDError) {
+    private func removeRecords(_ jobs: [OpenHandle], of info: ImageInfo) async throws(RBDError) {
         guard !jobs.isEmpty else { return }
         let steps: [ObjectOperation] = [.assertExists, .removeOmap(keys: jobs.map(\.key))]
-        _ = try await images.performGuarded(steps, on: info.headerObject, info.name)
+        _ = try await store.performGuarded(steps, on: info.headerObject, info.name)
     }
 
     /// Throws EBUSY if a client that matches `exclusion` has the image open. The message identifies the client. Readers
     /// of snapshots do not count.
     func requireNoOpenHandles(of info: ImageInfo, _ exclusion: MirroredImage.Exclusion) async throws(RBDError) {
         guard exclusion != .nobody else { return }
-        let watchers = try await images.openHandles(of: info).filter { exclusion == .everybody || $0.isOfCeph }
+        let watchers = try await clients.openHandles(of: info).filter { exclusion == .everybody || $0.isOfCeph }
             .compactMap(
                 \.watcher)
-        guard let user = try await images.liveWatchers(watchers, ofHeader: info.id, info.name).first else { return }
+        guard let user = try await clients.liveWatchers(watchers, ofHeader: info.id, info.name).first else { return }
         let reason = exclusion == .cephClients ? ", and Ceph's clients cannot ask a witness" : ""
         throw RBDError(
             errno: Errno.busy,
-            "image '\(images.displayName(info.name))' is in use by \(await images.describeWatchers([user], ofHeader: info.id, info.name))"
+            "image '\(store.displayName(info.name))' is in use by \(await clients.describeWatchers([user], ofHeader: info.id, info.name))"
                 + "\(reason): close it there first")
     }
 }

@@ -74,26 +74,26 @@ struct StatusMailbox: Sendable {
         case peer
     }
 
-    private let images: Images
+    private let store: ImageStore
     private let object: ObjectName
 
-    init(of globalID: UniqueID, in images: Images) {
-        (self.images, object) = (images, ObjectName("nacre_mirror.\(globalID)"))
+    init(of globalID: UniqueID, in store: ImageStore) {
+        (self.store, object) = (store, ObjectName("nacre_mirror.\(globalID)"))
     }
 
     /// A report that cannot be read counts as missing.
     func readReport(by author: Author) async throws(RBDError) -> MirrorReport? {
-        try await images.value(Bytes(author.rawValue), of: object).flatMap { try? MirrorReport(decoding: $0) }
+        try await store.value(Bytes(author.rawValue), of: object).flatMap { try? MirrorReport(decoding: $0) }
     }
 
-    func store(_ report: MirrorReport, by author: Author) async throws(RBDError) {
+    func save(_ report: MirrorReport, by author: Author) async throws(RBDError) {
         var report = report
-        report.time = UInt64(images.now().seconds)
-        try await images.perform(
+        report.time = UInt64(store.now().seconds)
+        try await store.perform(
             [.setOmap(entries: [KeyValue(Bytes(author.rawValue), report.encoded)])], on: object, "")
     }
 
-    func remove() async throws(RBDError) { try await images.removeObject(object, "") }
+    func remove() async throws(RBDError) { try await store.removeObject(object, "") }
 
     // MARK: The successor of a demoted image
 
@@ -110,16 +110,14 @@ struct StatusMailbox: Sendable {
     func claimPromotion(_ demoted: MirroredImage, for site: UniqueID) async throws(RBDError) -> Bool {
         guard let demotion = demoted.mirror.base else { return false }
         for _ in 0..<ImageLimits.attempts {
-            let old = try await images.value(Self.successorKey, of: object)
+            let old = try await store.value(Self.successorKey, of: object)
             if let successor = Self.claimingSite(old, demotion) { return successor == site }
             // Check that this demotion is still current, so that the claim for a later one is not overwritten.
             let now = try await demoted.reloaded().mirror
             guard now.role == .demoted, now.base == demotion else { return false }
-            let steps: [ObjectOperation] = [
-                .create(exclusive: false), .compareOmap(key: Self.successorKey, expected: old),
-                .setOmap(entries: [KeyValue(Self.successorKey, Self.encodeClaim(demotion, site))]),
-            ]
-            if try await images.performGuarded(steps, on: object, demoted.info.name) { return true }
+            let steps: [ObjectOperation] = .swap(
+                Self.successorKey, from: old, to: Self.encodeClaim(demotion, site), after: [.create(exclusive: false)])
+            if try await store.performGuarded(steps, on: object, demoted.info.name) { return true }
         }
         throw .contended(demoted.label)
     }

@@ -25,7 +25,7 @@ extension MirroredImage {
         precondition(mirror.role != .primary || !next.isCopy, "the primary \(label) becomes a copy without a demotion")
         precondition(next.role != .demoted || !mirror.isCopy, "the copy \(label) is demoted")
         precondition(next.role != .takingOver || mirror.isCopy, "\(label) takes over, but is \(mirror.role)")
-        try await MirrorRecordWriter(images).storeMirror(next, of: info, excluding: exclusion, isWitnessed: isWitnessed)
+        try await MirrorRecordWriter(store).storeMirror(next, of: info, excluding: exclusion, isWitnessed: isWitnessed)
         let image = try await reloaded()
         guard image.mirror == next else { throw .contended(label) }
         return image
@@ -36,12 +36,12 @@ extension MirroredImage {
         precondition(mirror.isCopy, "a reset would destroy the writes of \(label), which is \(mirror.role)")
         guard mirror.content != .equal(snapshot?.created) || info.header.rollingBack != nil else { return self }
         let image = try await updateRecord { $0.content = .unknown }
-        let images = images.acting(as: actor).pinned(to: info)
+        let store = store.acting(as: actor).pinned(to: info)
         // An interrupted rollback must be finished first, even if the copy is then emptied.
         if let target = snapshot ?? info.header.snapshots.first(where: { $0.id == info.header.rollingBack }) {
-            try await images.rollBack(info.name, to: target.name)
+            try await SnapshotRollback(of: info.name, in: store, to: target.name).run()
         }
-        if snapshot == nil { try await images.resize(info.name, to: .zero, allowShrink: true) }
+        if snapshot == nil { try await ImageResize(of: info.name, in: store, to: .zero, allowShrink: true).run() }
         return try await image.updateRecord { $0.content = .equal(snapshot?.created) }
     }
 }

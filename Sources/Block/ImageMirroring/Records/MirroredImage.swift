@@ -9,38 +9,38 @@ import Wire
 /// A **round**, or mirror snapshot, is a hidden snapshot that the primary takes for the mirror. It has the same name at
 /// both sites. The **base** of a copy is the newest mirror snapshot that the copy has received completely.
 package struct MirroredImage: Sendable {
-    package let images: Images
+    package let store: ImageStore
     package let info: ImageInfo
     package let mirror: ImageMirror
 
     /// Nil if the image is not mirrored.
-    package init?(_ info: ImageInfo, in images: Images) {
+    package init?(_ info: ImageInfo, in store: ImageStore) {
         guard let mirror = info.header.mirror else { return nil }
-        (self.images, self.info, self.mirror) = (images, info, mirror)
+        (self.store, self.info, self.mirror) = (store, info, mirror)
     }
 
     /// Throws EINVAL if the image is not mirrored.
-    package init(_ name: Name, in images: Images) async throws(RBDError) {
-        guard let image = MirroredImage(try await images.info(name), in: images) else {
-            throw .invalid("image '\(images.displayName(name))' is not mirrored: see 'rbd mirror image enable'")
+    package init(_ name: Name, in store: ImageStore) async throws(RBDError) {
+        guard let image = MirroredImage(try await store.info(name), in: store) else {
+            throw .invalid("image '\(store.displayName(name))' is not mirrored: see 'rbd mirror image enable'")
         }
         self = image
     }
 
-    package var label: String { images.displayName(info.name) }
+    package var label: String { store.displayName(info.name) }
 
     /// Rereads the header. Throws EBUSY if the image was removed, or has left this mirror.
     func reloaded() async throws(RBDError) -> MirroredImage {
-        let name = try await images.name(of: info.id) ?? info.name
-        guard let header = try await images.header(of: info.id, name), header.mirror?.globalID == mirror.globalID,
-            let image = MirroredImage(ImageInfo(name: name, id: info.id, header: header), in: images)
+        let name = try await store.name(of: info.id) ?? info.name
+        guard let header = try await store.header(of: info.id, name), header.mirror?.globalID == mirror.globalID,
+            let image = MirroredImage(ImageInfo(name: name, id: info.id, header: header), in: store)
         else { throw .contended(label) }
         return image
     }
 
     /// Makes the services of both sites reconcile the image.
     func requestReconciliation() async throws(RBDError) {
-        try await MirrorDirectory(images).announce(mirror.globalID, id: info.id)
+        try await MirrorDirectory(store).announce(mirror.globalID, id: info.id)
     }
 
     // MARK: Snapshots
@@ -61,17 +61,17 @@ package struct MirroredImage: Sendable {
 
     /// The annotation that the mirror has stored with a snapshot.
     func annotation(of snapshot: ImageSnapshot) async throws(RBDError) -> SnapshotAnnotation? {
-        guard let value = try await images.value(ImageNaming.annotationKey(snapshot.id), of: info.headerObject) else {
+        guard let value = try await store.value(ImageNaming.annotationKey(snapshot.id), of: info.headerObject) else {
             return nil
         }
-        do { return try SnapshotAnnotation(decoding: value) } catch { throw images.unreadableRecordError(error) }
+        do { return try SnapshotAnnotation(decoding: value) } catch { throw store.unreadableRecordError(error) }
     }
 
     /// Removes snapshots, and skips those that another command is changing.
     func remove(_ snapshots: [ImageSnapshot]) async throws(RBDError) {
         for snapshot in snapshots {
             do throws(RBDError) {
-                try await images.acting(as: .mirror).removeSnapshot(snapshot, of: info)
+                try await ImageSnapshots(store.acting(as: .mirror)).removeSnapshot(snapshot, of: info)
             } catch { guard error.errno == Errno.busy else { throw error } }
         }
     }
@@ -104,7 +104,7 @@ package struct MirroredImage: Sendable {
         var next = mirror
         change(&next)
         guard next != mirror || !more.isEmpty else { return self }
-        guard try await images.performGuarded(steps(storing: next) + more, on: info.headerObject, info.name) else {
+        guard try await store.performGuarded(steps(storing: next) + more, on: info.headerObject, info.name) else {
             throw .contended(label)
         }
         let image = try await reloaded()
@@ -122,19 +122,19 @@ enum ListedImage {
     /// still exists.
     case removed(MirrorDirectory.Entry, ImageInfo?)
 
-    init(_ globalID: UniqueID, in images: Images) async throws(RBDError) {
-        guard let entry = try await MirrorDirectory(images).entry(of: globalID) else {
+    init(_ globalID: UniqueID, in store: ImageStore) async throws(RBDError) {
+        guard let entry = try await MirrorDirectory(store).entry(of: globalID) else {
             self = .unknown
             return
         }
-        let name = try await images.name(of: entry.id)
+        let name = try await store.name(of: entry.id)
         let displayName = name ?? Name(entry.id)
-        guard let header = try await images.header(of: entry.id, displayName), !header.isBeingRemoved else {
+        guard let header = try await store.header(of: entry.id, displayName), !header.isBeingRemoved else {
             self = .removed(entry, nil)
             return
         }
         let info = ImageInfo(name: displayName, id: entry.id, header: header)
-        if name != nil, let image = MirroredImage(info, in: images), image.mirror.globalID == globalID {
+        if name != nil, let image = MirroredImage(info, in: store), image.mirror.globalID == globalID {
             self = .present(image)
         } else {
             self = .removed(entry, info)

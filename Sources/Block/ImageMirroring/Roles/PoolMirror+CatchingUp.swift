@@ -12,13 +12,13 @@ extension PoolMirror {
         -> [RBDError]
     {
         guard try await directory.mode() == .pool else { return [] }
-        let (all, listed) = (try await images.identities(), Set(try await directory.entries().values.map(\.id)))
+        let (all, listed) = (try await store.identities(), Set(try await directory.entries().values.map(\.id)))
         var failures: [RBDError] = []
         for (name, id) in all where !listed.contains(id) && isSelected(id) && !Task.isCancelled {
             do { try await enable(name) } catch {
                 // Skip an image that is being created or removed.
                 guard error.errno != Errno.noEntry else { continue }
-                failures.append(RBDError(errno: error.errno, "'\(images.displayName(name))' is not mirrored: \(error)"))
+                failures.append(RBDError(errno: error.errno, "'\(store.displayName(name))' is not mirrored: \(error)"))
             }
         }
         return failures
@@ -28,8 +28,8 @@ extension PoolMirror {
     package func markSupersededImages() async throws(RBDError) {
         let (peer, own) = (try await pairedLink().peer, try await mirroredImages().filter(\.isSource))
         guard !own.isEmpty else { return }
-        let remote: Images
-        do { remote = try await sites.remote(at: peer.address).images } catch {
+        let remote: ImageStore
+        do { remote = try await sites.remote(at: peer.address).store } catch {
             throw error.prefixedWithSite(peer.name)
         }
         let fences = try await network.requestFences(
@@ -47,13 +47,13 @@ extension PoolMirror {
     /// Waits until all demoted images of the other site have local copies. Returns an error for each remote image
     /// without a copy. Returns no errors if the other site is unreachable.
     package func awaitNewCopies() async throws(RBDError) -> [RBDError] {
-        guard let peer = try await network.link()?.peer, let remote = try? await sites.remote(at: peer.address).images,
+        guard let peer = try await network.link()?.peer, let remote = try? await sites.remote(at: peer.address).store,
             let remoteEntries = try? await MirrorDirectory(remote).entries()
         else { return [] }
         var (failures, seconds) = ([RBDError](), 0)
         for id in Set(remoteEntries.keys).subtracting(try await directory.entries().keys) {
             guard let source = try await ListedImage(id, in: remote).image, source.isSource else { continue }
-            while try await ListedImage(id, in: images).image == nil {
+            while try await ListedImage(id, in: store).image == nil {
                 guard source.mirror.role == .demoted, seconds < MirrorLimits.demotionSeconds else {
                     failures.append(
                         RBDError(

@@ -23,8 +23,8 @@ extension PoolMirror {
     /// Ends the mirroring of the pool or namespace. In the mode `pool`, that includes its primary images.
     package func disable() async throws(RBDError) {
         guard let mode = try await directory.mode() else { return }
-        if images.namespace.isEmpty, let peer = try await network.link()?.peer {
-            throw RBDError(errno: Errno.busy, "'\(images.pool.name)' has the peer \(peer.name): remove that peer first")
+        if store.namespace.isEmpty, let peer = try await network.link()?.peer {
+            throw RBDError(errno: Errno.busy, "'\(store.pool.name)' has the peer \(peer.name): remove that peer first")
         }
         let all = try await mirroredImages()
         if let image = all.first(where: { mode == .image || $0.mirror.role != .primary }) {
@@ -34,29 +34,29 @@ extension PoolMirror {
         try await directory.setMode(.image)
         for image in all { try await disable(image.info.name, isForced: false) }
         let entries = try await directory.entries()
-        for id in entries.keys { try await StatusMailbox(of: id, in: images).remove() }
+        for id in entries.keys { try await StatusMailbox(of: id, in: store).remove() }
         try await directory.remove()
     }
 
     /// Makes an image the primary of a new mirror, and takes its first mirror snapshot.
     package func enable(_ name: Name) async throws(RBDError) {
         let mode = try await requireMode()
-        let info = try await images.info(name)
+        let info = try await store.info(name)
         if info.header.mirror == nil {
             // Mirror the parent first, so that the clone's copy can share its data.
-            if mode == .pool, let parent = info.header.parent, parent.pool == images.poolID,
-                parent.namespace == images.namespace, let name = try await images.name(of: parent.id)
+            if mode == .pool, let parent = info.header.parent, parent.pool == store.poolID,
+                parent.namespace == store.namespace, let name = try await store.name(of: parent.id)
             {
                 try? await enable(name)
             }
-            try images.require(.enableMirroring, on: info)
+            try store.require(.enableMirroring, on: info)
             try await removeRounds(of: info)
             let hasWitness = try await network.link(.voters)?.witness.token != nil
-            try await MirrorRecordWriter(images).storeMirror(
+            try await MirrorRecordWriter(store).storeMirror(
                 ImageMirror(globalID: newID(), role: .primary, term: 1), of: info,
                 excluding: hasWitness ? .cephClients : .nobody, isWitnessed: hasWitness)
         }
-        var image = try await MirroredImage(name, in: images)
+        var image = try await MirroredImage(name, in: store)
         try await image.requestReconciliation()
         guard image.mirror.role == .primary else { return }
         image = try await applyWitness(try await network.link(.voters)?.witness, image)
@@ -66,21 +66,21 @@ extension PoolMirror {
     /// Disables mirroring for an image. For a primary, the other site then moves its copy to the trash. A copy is
     /// rolled back to its base.
     package func disable(_ name: Name, isForced: Bool) async throws(RBDError) {
-        let info = try await images.info(name)
-        guard var image = MirroredImage(info, in: images) else { return try await removeRounds(of: info) }
+        let info = try await store.info(name)
+        guard var image = MirroredImage(info, in: store) else { return try await removeRounds(of: info) }
         let isPrimary = image.mirror.role == .primary
         guard isPrimary || isForced else {
             throw .invalid("image '\(image.label)' is not the primary: disable it at the other site, or give --force")
         }
         if isPrimary, !isForced, try await directory.mode() == .pool {
             throw .invalid(
-                "all images of '\(images.pool.name)' are mirrored: run 'rbd mirror pool enable \(images.pool.name) image' first"
+                "all images of '\(store.pool.name)' are mirrored: run 'rbd mirror pool enable \(store.pool.name) image' first"
             )
         }
         if !isForced { try await endTerm(of: image) }
         if image.mirror.isCopy { image = try await rollBackToBase(image) }
-        try await MirrorRecordWriter(images).storeMirror(nil, of: image.info)
-        do { try await removeRounds(of: try await images.info(ofID: info.id)) } catch {
+        try await MirrorRecordWriter(store).storeMirror(nil, of: image.info)
+        do { try await removeRounds(of: try await ImageTrash(store).info(ofID: info.id)) } catch {
             // The mirror service may be removing the same snapshots.
             guard error.errno == Errno.busy else { throw error }
         }
@@ -95,7 +95,7 @@ extension PoolMirror {
 
     /// Stops the job that writes to a copy, and rolls the copy back to its base.
     func rollBackToBase(_ copy: MirroredImage) async throws(RBDError) -> MirroredImage {
-        let worker = MirrorWorker.command(images.randomID())
+        let worker = MirrorWorker.command(store.randomID())
         let image = try await copy.transition { ($0.role, $0.worker) = (.secondary, worker) }
         return try await image.reset(to: image.round(image.mirror.base), as: .mirrorWorker(worker))
     }
@@ -103,12 +103,12 @@ extension PoolMirror {
     /// Removes the mirror snapshots of an image that is not mirrored any more.
     func removeRounds(of info: ImageInfo) async throws(RBDError) {
         for round in info.header.snapshots where round.service == .mirror {
-            try await images.removeSnapshot(round, of: info)
+            try await ImageSnapshots(store).removeSnapshot(round, of: info)
         }
     }
 
     func removeEntry(_ entry: MirrorDirectory.Entry, of globalID: UniqueID) async throws(RBDError) {
-        try await StatusMailbox(of: globalID, in: images).remove()
+        try await StatusMailbox(of: globalID, in: store).remove()
         try await directory.removeEntry(entry, of: globalID)
     }
 }

@@ -9,10 +9,10 @@ extension PoolMirror {
     /// Stops all writes to an image, and takes its last mirror snapshot. Throws EBUSY while a client has it open. Does
     /// nothing to an image in split-brain.
     package func demote(_ name: Name) async throws(RBDError) {
-        var image = try await MirroredImage(name, in: images)
+        var image = try await MirroredImage(name, in: store)
         switch image.mirror.role {
         case .primary:
-            try await images.refreshClients(of: image.info)
+            try await ImageClients(store).refreshClients(of: image.info)
             let last = newRoundName()
             image = try await image.transition(excluding: .everybody) { ($0.role, $0.base) = (.demoted, last) }
         case .demoted: break
@@ -26,7 +26,7 @@ extension PoolMirror {
     @discardableResult
     func completeDemotion(_ image: MirroredImage) async throws(RBDError) -> MirroredImage {
         guard image.round(image.mirror.base) == nil else { return image }
-        try await MirrorRecordWriter(images).requireNoOpenHandles(of: image.info, .cephClients)
+        try await MirrorRecordWriter(store).requireNoOpenHandles(of: image.info, .cephClients)
         do { try await takeRound(of: [image], named: image.mirror.base) } catch {
             // The mirror service may have taken the snapshot already.
             guard error.errno == Errno.exists else { throw error }

@@ -9,8 +9,8 @@ import Wire
 extension PoolMirror {
     /// Takes a mirror snapshot now, of the whole group if the image is in one. Returns this image's snapshot.
     package func snapshot(_ name: Name) async throws(RBDError) -> ImageSnapshot {
-        let image = try await MirroredImage(name, in: images)
-        try images.require(.write, on: image.info)
+        let image = try await MirroredImage(name, in: store)
+        try store.require(.write, on: image.info)
         let copied = image.round(try await mailbox(image).readReport(by: .peer)?.newest)
         let waiting = image.rounds.count { $0.id > copied?.id ?? .none }
         guard waiting < MirrorLimits.waitingRounds else {
@@ -29,7 +29,7 @@ extension PoolMirror {
         -> [ImageSnapshot]
     {
         let annotation = group.map { SnapshotAnnotation.group($0, members: members.map(\.mirror.globalID)) }
-        let taken = try await images.acting(as: .mirror).takeSealedSnapshots(
+        let taken = try await AtomicSnapshots(store.acting(as: .mirror)).takeSealedSnapshots(
             of: members.map(\.info), as: name ?? newRoundName()
         ) { _, snapshot in
             annotation.map { [$0.step(for: snapshot)] } ?? []
@@ -41,12 +41,13 @@ extension PoolMirror {
 
     /// The image's group and its primary members, sorted by id. They are snapshotted together.
     private func group(of image: MirroredImage) async throws(RBDError) -> (name: Name?, members: [MirroredImage]) {
-        guard let group = try await ImageGroups(images, pool: images.poolID).group(of: image.info),
+        guard let group = try await ImageGroups(store).group(of: image.info),
             group.images.contains(image.info.id)
         else { return (nil, [image]) }
         var members: [MirroredImage] = []
         for id in group.images {
-            let member = id == image.info.id ? image : MirroredImage(try await images.info(ofID: id), in: images)
+            let member =
+                id == image.info.id ? image : MirroredImage(try await ImageTrash(store).info(ofID: id), in: store)
             if let member, member.mirror.role == .primary { members.append(member) }
         }
         return (group.name, members)
@@ -65,7 +66,7 @@ extension PoolMirror {
         let (group, members) = try await group(of: image)
         guard members.first?.info.id == image.info.id || image.rounds.isEmpty else { return nil }
         var due = UInt64.max
-        let now = UInt64(images.now().seconds)
+        let now = UInt64(store.now().seconds)
         for member in members {
             guard let newest = member.rounds.last else {
                 due = 0

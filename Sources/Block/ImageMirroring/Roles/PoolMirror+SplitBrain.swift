@@ -47,10 +47,10 @@ extension PoolMirror {
     /// Makes an image a copy of the other site's primary again. Only the differences are transferred.
     package func resync(_ name: Name) async throws(RBDError) -> ResyncResult {
         let peer = try await pairedLink().peer
-        var image = try await MirroredImage(name, in: images)
+        var image = try await MirroredImage(name, in: store)
         let found: ListedImage
         do {
-            found = try await ListedImage(image.mirror.globalID, in: try await sites.remote(at: peer.address).images)
+            found = try await ListedImage(image.mirror.globalID, in: try await sites.remote(at: peer.address).store)
         } catch {
             throw error.prefixedWithSite(peer.name)
         }
@@ -78,12 +78,13 @@ extension PoolMirror {
     }
 
     private func resync(split seen: MirroredImage, from source: MirroredImage) async throws(RBDError) -> Name {
-        try await images.refreshClients(of: seen.info)
-        try await MirrorRecordWriter(images).requireNoOpenHandles(of: seen.info, .everybody)
+        try await ImageClients(store).refreshClients(of: seen.info)
+        try await MirrorRecordWriter(store).requireNoOpenHandles(of: seen.info, .everybody)
         let image = try await removeLocalOnlyRounds(seen, source)
         let (name, next) = (divergentSnapshotName(in: image), Self.recordAsCopy(image, of: source))
         let annotations = stepsToPreserveSnapshots(image, source)
-        _ = try await images.acting(as: .mirror).takeSealedSnapshots(of: [image.info], as: name) { _, snapshot in
+        _ = try await AtomicSnapshots(store.acting(as: .mirror)).takeSealedSnapshots(of: [image.info], as: name) {
+            _, snapshot in
             image.steps(storing: next) + annotations + [SnapshotAnnotation.kept.step(for: snapshot)]
         }
         return name
@@ -137,7 +138,7 @@ extension PoolMirror {
 
     /// An unused name for the snapshot of divergent writes, such as `only-here-2026-12-22`.
     private func divergentSnapshotName(in image: MirroredImage) -> Name {
-        let stem = "only-here-" + Text.time(UInt64(images.now().seconds)).prefix(10)
+        let stem = "only-here-" + Text.time(UInt64(store.now().seconds)).prefix(10)
         let taken = Set(image.info.header.snapshots.map(\.name))
         return (1...).lazy.map { Name($0 == 1 ? stem : "\(stem)-\($0)") }.first { !taken.contains($0) } ?? Name(stem)
     }

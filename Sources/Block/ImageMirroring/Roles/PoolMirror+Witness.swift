@@ -22,7 +22,7 @@ extension PoolMirror {
             known.address.cluster != peer.address.cluster || known.address.pool != peer.address.pool
         {
             throw RBDError(
-                errno: Errno.exists, "'\(images.pool.name)' has the peer \(known.name) already: remove that peer first")
+                errno: Errno.exists, "'\(store.pool.name)' has the peer \(known.name) already: remove that peer first")
         }
         do { _ = try await network.link(.voters, at: peer.address) } catch { throw error.prefixedWithSite(peer.name) }
     }
@@ -82,7 +82,7 @@ extension PoolMirror {
     /// Throws EBUSY if a Ceph client has a primary image open.
     package func requireNoCephClients() async throws(RBDError) {
         for image in try await mirroredImages() {
-            try await MirrorRecordWriter(images).requireNoOpenHandles(of: image.info, .cephClients)
+            try await MirrorRecordWriter(store).requireNoOpenHandles(of: image.info, .cephClients)
         }
     }
 
@@ -128,7 +128,7 @@ extension PoolMirror {
     func endTerm(of primary: MirroredImage) async throws(RBDError) {
         guard primary.info.header.isWitnessed, let witness = try await network.link()?.witness,
             let address = witness.token?.address
-        else { return try await images.requireWithVote(.write, on: primary.info) }
+        else { return try await store.requireWithVote(.write, on: primary.info) }
         let term = SiteTerm(
             image: primary.mirror.globalID, number: primary.mirror.term, site: try await network.site(), isFinal: true)
         do { _ = try await network.send(.fenceAtWitness(witness.enrolment, [term]), to: address) } catch {
@@ -151,13 +151,13 @@ extension PoolMirror {
         guard [peer.name, peer.address.cluster.description].contains(name) else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "the peer of '\(images.pool.name)' is \(peer.name), not '\(ImageSpec.displayName(name))'")
+                "the peer of '\(store.pool.name)' is \(peer.name), not '\(ImageSpec.displayName(name))'")
         }
         if let siteIsOff { try Self.check(siteIsOff, peer) }
         guard link.witness.token == nil || siteIsOff != nil else {
             throw RBDError(
                 errno: Errno.busy,
-                "'\(images.pool.name)' has a witness: run 'rbd mirror pool witness --remove \(images.pool.name)' first, or give --site-is-off \(peer.name)"
+                "'\(store.pool.name)' has a witness: run 'rbd mirror pool witness --remove \(store.pool.name)' first, or give --site-is-off \(peer.name)"
             )
         }
         try await withdrawKeys()

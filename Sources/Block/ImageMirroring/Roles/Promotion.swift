@@ -18,7 +18,7 @@ package struct Promotion {
     private let log: (String) -> Void
     private var link: MirrorLink?
     /// The other site; nil if it does not answer.
-    private var remote: Images?
+    private var remote: ImageStore?
     private var connectionError = ""
 
     /// `log` receives messages for the operator about data loss and waiting times.
@@ -48,7 +48,7 @@ package struct Promotion {
 
     private mutating func connect() async {
         guard let peer = link?.peer else { return }
-        do { remote = try await mirror.sites.remote(at: peer.address).images } catch {
+        do { remote = try await mirror.sites.remote(at: peer.address).store } catch {
             (remote, connectionError) = (nil, " (\(error))")
         }
     }
@@ -109,7 +109,7 @@ package struct Promotion {
             case .group(_, let members)? = try await image.annotation(of: base)
         {
             for id in members where id != image.mirror.globalID {
-                if let member = try await ListedImage(id, in: mirror.images).image, member.mirror.isCopy {
+                if let member = try await ListedImage(id, in: mirror.store).image, member.mirror.isCopy {
                     all.append(member)
                 }
             }
@@ -172,7 +172,7 @@ package struct Promotion {
             )
         }
         guard let address = link.witness.token?.address else {
-            try requireConfirmation("'\(mirror.images.pool.name)' has no witness")
+            try requireConfirmation("'\(mirror.store.pool.name)' has no witness")
             return nil
         }
         if let image = images.first(where: { $0.mirror.witness != link.witness.generation }) {

@@ -41,7 +41,7 @@ struct ImageReconciler: Sendable {
     /// Called every few seconds while data arrives.
     let onData: @Sendable () -> Void
 
-    private var mailbox: StatusMailbox { StatusMailbox(of: globalID, in: mirror.images) }
+    private var mailbox: StatusMailbox { StatusMailbox(of: globalID, in: mirror.store) }
 
     func run() async -> Outcome {
         var outcome = Outcome(isPeerUnreachable: remote == nil)
@@ -59,7 +59,7 @@ struct ImageReconciler: Sendable {
             outcome.report?.problem = isQuiet ? "" : error.description
         }
         guard outcome.report != nil, !Task.isCancelled else { return outcome }
-        if let image = try? await ListedImage(globalID, in: mirror.images).image {
+        if let image = try? await ListedImage(globalID, in: mirror.store).image {
             outcome.report?.update(from: image)
             outcome.name = image.info.name
         }
@@ -69,7 +69,7 @@ struct ImageReconciler: Sendable {
             let isPublished = await publish(final)
             // The primary takes its next mirror snapshot when it sees the report.
             if isPublished, final.newest != stored?.newest || final.base != stored?.base {
-                try? await ListedImage(globalID, in: mirror.images).image?.requestReconciliation()
+                try? await ListedImage(globalID, in: mirror.store).image?.requestReconciliation()
             }
         }
         return outcome
@@ -78,18 +78,18 @@ struct ImageReconciler: Sendable {
     /// Stores a report at both sites. False if it did not reach the other site.
     @discardableResult
     private func publish(_ report: MirrorReport) async -> Bool {
-        try? await mailbox.store(report, by: .own)
+        try? await mailbox.save(report, by: .own)
         guard let remote else { return false }
-        return (try? await StatusMailbox(of: globalID, in: remote.images).store(report, by: .peer)) != nil
+        return (try? await StatusMailbox(of: globalID, in: remote.store).save(report, by: .peer)) != nil
     }
 
     private func reconcile(_ outcome: inout Outcome) async throws(RBDError) {
-        let own = try await ListedImage(globalID, in: mirror.images)
+        let own = try await ListedImage(globalID, in: mirror.store)
         var remoteImage = ListedImage.unknown
         // Read the remote header after the local header. With this order, a snapshot that exists only on the copy must
         // have been removed from the source.
         if let remote {
-            do { remoteImage = try await ListedImage(globalID, in: remote.images) } catch {
+            do { remoteImage = try await ListedImage(globalID, in: remote.store) } catch {
                 // A source image can be reconciled without the other site, so it ignores this error.
                 guard own.image?.isSource == true else { throw error.prefixedWithSite(link.peer?.name ?? "") }
             }
@@ -164,7 +164,7 @@ struct ImageReconciler: Sendable {
         outcome.report?.sourceTime = UInt64(source.rounds.last?.created.seconds ?? 0)
         outcome.copiedTime = outcome.copiedTime ?? source.rounds.first.map { UInt64($0.created.seconds) }
         // A demoted source gets no more mirror snapshots.
-        let schedules = try await MirrorDirectory(source.images).schedules(applyingTo: source.info.id)
+        let schedules = try await MirrorDirectory(source.store).schedules(applyingTo: source.info.id)
         outcome.interval = source.mirror.role == .demoted ? 0 : schedules.map(\.interval).min() ?? 0
         var copy: MirroredImage
         if let seen {
@@ -191,8 +191,8 @@ struct ImageReconciler: Sendable {
     private func receive(
         _ source: MirroredImage, at remote: any MirrorSite, into copy: MirroredImage, _ outcome: inout Outcome
     ) async throws(RBDError) -> MirroredImage {
-        let began = mirror.images.now().inSeconds
-        func elapsed() -> UInt64 { UInt64(max(0, mirror.images.now().inSeconds - began) * 1000) }
+        let began = mirror.store.now().inSeconds
+        func elapsed() -> UInt64 { UInt64(max(0, mirror.store.now().inSeconds - began) * 1000) }
         var report = outcome.report ?? MirrorReport()
         report.update(from: copy)
         let (received, bytes) = try await mirror.receive(source, at: remote, into: copy) { offset, size, bytes in
@@ -207,7 +207,7 @@ struct ImageReconciler: Sendable {
         outcome.bytes = bytes
         // The other images of the group may have been waiting for this image to receive the snapshot.
         if let newest = received.rounds.last, case .group(_, let members)? = try await received.annotation(of: newest) {
-            for id in members { try await ListedImage(id, in: mirror.images).image?.requestReconciliation() }
+            for id in members { try await ListedImage(id, in: mirror.store).image?.requestReconciliation() }
         }
         return received
     }

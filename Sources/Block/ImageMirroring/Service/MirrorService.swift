@@ -72,7 +72,7 @@ package struct MirrorService: Sendable {
             guard try await SiteConnections(whole).link() != nil else { continue }
             for namespace in try await [""] + Namespaces(pool: whole).list() {
                 let pool = try await whole.sibling(known.id, namespace: namespace)
-                if try await MirrorDirectory(Images(pool: pool)).mode() != nil {
+                if try await MirrorDirectory(ImageStore(pool: pool)).mode() != nil {
                     pools[PoolKey(pool: known.id, namespace: namespace)] = pool
                 }
             }

@@ -34,7 +34,7 @@ package final class PoolWorker: Sendable {
     private let sites: any MirrorSites
     private let name: String
     private let log: @Sendable (String) -> Void
-    private let images: Images
+    private let store: ImageStore
     private let started: UInt64
     private let state = Mutex(State())
     /// Wakes the main loop when reconciliations may be due.
@@ -42,20 +42,20 @@ package final class PoolWorker: Sendable {
 
     /// `name` identifies the service instance.
     package init(_ sites: any MirrorSites, name: String, log: @escaping @Sendable (String) -> Void) {
-        (self.sites, self.name, self.log, images) = (sites, name, log, sites.local().images)
-        started = UInt64(images.now().seconds)
+        (self.sites, self.name, self.log, store) = (sites, name, log, sites.local().store)
+        started = UInt64(store.now().seconds)
     }
 
-    private var now: UInt64 { UInt64(images.now().seconds) }
-    private var directory: MirrorDirectory { MirrorDirectory(images) }
+    private var now: UInt64 { UInt64(store.now().seconds) }
+    private var directory: MirrorDirectory { MirrorDirectory(store) }
 
     /// Runs until the task is cancelled. Each periodic job has its own task, so a job that waits for an unreachable
     /// daemon does not delay the other jobs.
     package func run(among jobs: PeriodicJobs = PeriodicJobs()) async {
         await withDiscardingTaskGroup { tasks in
             func start(_ name: String, every seconds: Int, _ body: @escaping @Sendable () async throws -> Void) {
-                tasks.addTask { [images] in
-                    await jobs.run("\(images.pool.name): \(name)", every: .seconds(seconds), sleep: images.pause, body)
+                tasks.addTask { [store] in
+                    await jobs.run("\(store.pool.name): \(name)", every: .seconds(seconds), sleep: store.pause, body)
                 }
             }
             await sendHeartbeat()
@@ -68,7 +68,7 @@ package final class PoolWorker: Sendable {
             start("trash", every: MirrorLimits.purgeSeconds, purgeTrash)
             for await _ in alarm.stream where !Task.isCancelled {
                 for reconciler in await dueReconcilers() { tasks.addTask { await self.perform(reconciler) } }
-                await images.pause(.milliseconds(MirrorLimits.passMilliseconds))
+                await store.pause(.milliseconds(MirrorLimits.passMilliseconds))
             }
         }
     }
@@ -86,9 +86,9 @@ package final class PoolWorker: Sendable {
     // MARK: This site
 
     private func sendHeartbeat() async {
-        let time = images.now()
+        let time = store.now()
         try? await directory.sendHeartbeat(name)
-        let isPresent = try? await images.isSitePresent()
+        let isPresent = try? await store.isSitePresent()
         state.withLock { $0.isAbsent = isPresent == false }
         if isPresent == true { try? await directory.recordPresence(at: time) }
     }
@@ -109,7 +109,7 @@ package final class PoolWorker: Sendable {
     private func purgeTrash() async {
         guard isResponsible(for: "trash") else { return }
         for failure in (try? await PoolMirror(sites).purgeDiscardedCopies()) ?? [] where !Task.isCancelled {
-            log("an expired copy stays in the trash of '\(images.pool.name)': \(failure)")
+            log("an expired copy stays in the trash of '\(store.pool.name)': \(failure)")
         }
     }
 
@@ -131,7 +131,7 @@ package final class PoolWorker: Sendable {
         guard let peer = state.withLock({ $0.link?.peer }) else { return state.withLock { $0.remote = nil } }
         do {
             let site = try await sites.remote(at: peer.address)
-            let entries = try await MirrorDirectory(site.images).entries(), before = remote
+            let entries = try await MirrorDirectory(site.store).entries(), before = remote
             state.withLock { ($0.remote, $0.peerProblem) = ((site, entries, now), "") }
             if before == nil { await fetchPeerFences() }
             if entries != before?.entries { wake() }
@@ -142,16 +142,16 @@ package final class PoolWorker: Sendable {
     /// to the remaining images again.
     private func fetchPeerFences() async {
         guard let link = state.withLock({ $0.link }), let peer = link.peer, let remote else { return }
-        let (mirror, time) = (PoolMirror(sites), images.now())
+        let (mirror, time) = (PoolMirror(sites), store.now())
         do throws(RBDError) {
-            try await directory.recordContact(hasService: !MirrorDirectory(remote.site.images).services().isEmpty)
+            try await directory.recordContact(hasService: !MirrorDirectory(remote.site.store).services().isEmpty)
             let ids = Array(try await directory.entries().keys)
             let fences = try await sites.network.requestFences(
                 .ask(ids, by: try await sites.network.site()), at: peer.address)
             state.withLock { $0.fences[false] = fences }
-            guard try await !images.isSitePresent() || link.isResumed else { return }
+            guard try await !store.isSitePresent() || link.isResumed else { return }
             for fence in fences {
-                guard let image = try await ListedImage(fence.image, in: mirror.images).image else { continue }
+                guard let image = try await ListedImage(fence.image, in: mirror.store).image else { continue }
                 _ = try await mirror.stepDownIfSuperseded(image, by: nil, fence: fence)
             }
             try await directory.recordPresence(at: time)
@@ -221,7 +221,7 @@ package final class PoolWorker: Sendable {
                     while !Task.isCancelled, !self.isPeerSilent,
                         self.isResponsible(for: reconciler.globalID.description)
                     {
-                        await self.images.pause(.seconds(MirrorLimits.pollSeconds))
+                        await self.store.pause(.seconds(MirrorLimits.pollSeconds))
                     }
                     return nil
                 }
@@ -250,7 +250,7 @@ package final class PoolWorker: Sendable {
     package func healthReport(isSpaceShort: () async -> Bool) async -> (
         problems: [ServiceReport.Problem], samples: [ServiceReport.Sample], bytes: UInt64
     ) {
-        let (now, poolName) = (now, images.pool.name)
+        let (now, poolName) = (now, store.pool.name)
         let state = state.withLock { $0 }
         var problems = state.enablingProblems.map { ServiceReport.Problem(.mirrorFailed, $0) }
         var (samples, isWaiting): ([ServiceReport.Sample], Bool) = ([], false)
@@ -270,15 +270,15 @@ package final class PoolWorker: Sendable {
                         ))
                 }
             }
-            if link.witness.token == nil, images.namespace.isEmpty {
+            if link.witness.token == nil, store.namespace.isEmpty {
                 problems.append(.init(.mirrorNoWitness, "\(poolName) has no witness"))
-            } else if !state.witnessProblem.isEmpty, images.namespace.isEmpty {
+            } else if !state.witnessProblem.isEmpty, store.namespace.isEmpty {
                 problems.append(
                     .init(.mirrorNoWitness, "\(poolName): the witness gives no vote: \(state.witnessProblem)"))
             }
         }
         for (outcome, failingSeconds) in state.queue.outcomes(now: now) {
-            guard let report = outcome.report, let label = outcome.name.map(images.displayName) else { continue }
+            guard let report = outcome.report, let label = outcome.name.map(store.displayName) else { continue }
             if report.role == .split {
                 problems.append(.init(.mirrorSplit, "\(label) has writes that the other site lacks"))
             }

@@ -36,7 +36,7 @@ package struct ClusterSites: MirrorSites {
 private struct ClusterSite: MirrorSite {
     let pool: RADOSPool
 
-    var images: Images { Images(pool: pool) }
+    var store: ImageStore { ImageStore(pool: pool) }
 
     func withImage<Result>(
         _ name: Name, at snapshot: Name?, as actor: ImageActor,

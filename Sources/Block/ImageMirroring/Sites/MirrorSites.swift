@@ -4,7 +4,7 @@ import Wire
 
 /// The mirrored pool or namespace at one site.
 package protocol MirrorSite: Sendable {
-    var images: Images { get }
+    var store: ImageStore { get }
 
     /// Opens an image or a snapshot while `body` runs. If the task is cancelled, its requests fail at once, even if the
     /// site is unreachable.

@@ -5,20 +5,20 @@ import Wire
 
 /// A clone's entry in the header of its parent, which a Ceph client is about to remove.
 package struct ChildEntry: Sendable {
-    private let images: Images
+    private let store: ImageStore
     private let id: String
     private let parent: (pool: PoolID, header: Bytes, snap: SnapID)
 
-    /// The clone with this id is one of `images`. `header` is the name of the parent's header.
-    package init(of id: String, in images: Images, parentPool: PoolID, header: Bytes, snap: SnapID) {
-        (self.images, self.id, parent) = (images, id, (parentPool, header, snap))
+    /// The clone with this id is in `store`. `header` is the name of the parent's header.
+    package init(of id: String, in store: ImageStore, parentPool: PoolID, header: Bytes, snap: SnapID) {
+        (self.store, self.id, parent) = (store, id, (parentPool, header, snap))
     }
 
     /// True if the clone has detached from the parent, but a cloned snapshot of it still depends on the parent.
     package func isNeededByClones() async throws(RBDError) -> Bool {
-        guard let header = try await images.header(of: id, Name(id)), !isParent(header.parent) else { return false }
+        guard let header = try await store.header(of: id, Name(id)), !isParent(header.parent) else { return false }
         for snapshot in header.snapshots where isParent(snapshot.parent) {
-            if try await !ImageClones(images).clones(of: id, Name(id), at: snapshot.id).children.isEmpty { return true }
+            if try await !ImageClones(store).clones(of: id, Name(id), at: snapshot.id).children.isEmpty { return true }
         }
         return false
     }
@@ -26,11 +26,11 @@ package struct ChildEntry: Sendable {
     /// Removes the entry if the parent is a clone by blocks. Ceph clients cannot change such a parent, so they would
     /// leave a hidden snapshot behind.
     package func removeIfParentIsByBlocks() async throws(RBDError) {
-        guard let parent = try await images.header(of: id, Name(id))?.parents.first(where: isParent),
-            let there = try? await images.images(in: parent.pool, parent.namespace),
+        guard let parent = try await store.header(of: id, Name(id))?.parents.first(where: isParent),
+            let there = try? await store.neighbour(parent.pool, parent.namespace),
             try await there.header(of: parent.id, Name(parent.id))?.hasWholeObjects == false
         else { return }
-        try await ImageClones(images).detachFromParent(parent, id, Name(id))
+        try await ImageClones(store).detachFromParent(parent, id, Name(id))
     }
 
     private func isParent(_ other: ImageParent?) -> Bool {

@@ -7,10 +7,11 @@ import Wire
 
 /// Copies a parent's data into a clone, for a flatten or a shrink. The clone may be in use, because no step changes its
 /// visible contents.
-struct CloneFlattener: Sendable {
-    private let images: Images
+package struct CloneFlattener: Sendable {
+    private let store: ImageStore
+    private var clients: ImageClients { ImageClients(store) }
 
-    init(_ images: Images) { self.images = images }
+    package init(_ store: ImageStore) { self.store = store }
 
     /// Copies all data that a clone shows of its parent, while the clone is in use.
     ///
@@ -25,19 +26,18 @@ struct CloneFlattener: Sendable {
     ///
     /// During the copy, the command lends its `ChangeLease` from time to time, so that the image can get snapshots,
     /// another size or another name. After a crash, the repeated command continues.
-    func flatten(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
-        var seen = try await images.info(name)
+    package func flatten(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
+        var seen = try await store.info(name)
         // Ceph clients cannot remove the hidden snapshots of a block-level clone, and these would keep it a clone.
         if !seen.header.hasWholeObjects, !seen.header.snapshots.isEmpty {
-            do throws(RBDError) { try await ImageSnapshots(images).removeUnusedHiddenSnapshots(seen.id, name) } catch {
+            do throws(RBDError) { try await ImageSnapshots(store).removeUnusedHiddenSnapshots(seen.id, name) } catch {
                 guard error.errno == Errno.busy else { throw error }
             }
             seen = try await reload(seen)
         }
         try requireParent(seen)
         let copy = try await copyUp(of: seen)
-        let lease = try await images.takeLease(on: seen)
-        do throws(RBDError) {
+        try await store.withLease(on: seen) { lease throws(RBDError) in
             var info = try await reload(seen)
             try requireParent(info)
             if let copy { try await copyUp(copy, &info, lease, progress) }
@@ -49,25 +49,20 @@ struct CloneFlattener: Sendable {
                     .removeOmap(keys: [ImageNaming.parent]),
                     .setOmap(entries: [KeyValue(ImageNaming.flattened, parent.encoded)]),
                 ]
-                guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), name) else {
-                    throw .contended(images.displayName(name))
-                }
+                try await store.performUncontended(steps, on: info.headerObject, name)
                 info.header.parent = nil
             }
             if info.header.flattensDeeply { try await detachSnapshots(of: info, lease) }
-            let silent = try await images.notifyWriters(
+            let silent = try await clients.notifyWriters(
                 of: info, for: lease, nil,
                 undone:
-                    "image '\(images.displayName(name))' has all its data, but still keeps its parent: repeat the command"
+                    "image '\(store.displayName(name))' has all its data, but still keeps its parent: repeat the command"
             )
-            try await images.blocklistAllowingReopen(silent, of: info, for: lease)
+            try await clients.blocklistAllowingReopen(silent, of: info, for: lease)
             let last = try await removeBlockOwnership(of: reload(info), lease)
-            try await images.release(lease, name, after: [.removeOmap(keys: [ImageNaming.flattened])] + last)
-            try await ImageClones(images).detachFromParent(parents, info.id, name)
+            try await lease.end(after: [.removeOmap(keys: [ImageNaming.flattened])] + last)
+            try await ImageClones(store).detachFromParent(parents, info.id, name)
             progress?(1, 1)
-        } catch {
-            try? await images.release(lease, name)
-            throw error
         }
     }
 
@@ -79,16 +74,12 @@ struct CloneFlattener: Sendable {
             for snapshot in attached {
                 var detached = snapshot
                 detached.parent = nil
-                let key = ImageNaming.snapshotKey(snapshot.id)
-                let steps: [ObjectOperation] = [
-                    lease.guardStep, .compareOmap(key: key, expected: snapshot.encoded),
-                    .setOmap(entries: [KeyValue(key, detached.encoded)]),
-                ]
-                try await images.renewIfDue(lease, info.name)
-                _ = try await images.performGuarded(steps, on: ImageNaming.header(info.id), info.name)
+                let steps: [ObjectOperation] = .swap(snapshot, to: detached, after: [lease.guardStep])
+                try await lease.renewIfDue(info.name)
+                _ = try await store.performGuarded(steps, on: info.headerObject, info.name)
             }
         }
-        throw .contended(images.displayName(info.name))
+        throw .contended(store.displayName(info.name))
     }
 
     /// Before a clone shrinks, copies up the parent data that only the clone's snapshots will still inherit. A later
@@ -97,13 +88,13 @@ struct CloneFlattener: Sendable {
         guard info.header.hasWholeObjects, let overlap = info.header.parent?.overlap.rawValue, size.rawValue < overlap,
             !info.header.overlaps.isEmpty, let copy = try await copyUp(of: info)
         else { return }
-        let (layout, dataImages) = (info.header.layout, try await images.usingDataPool(info.header, info.name))
+        let (layout, dataStore) = (info.header.layout, try await store.usingDataPool(info.header, info.name))
         let truncated = copy.numbers.filter {
             layout.bytes(of: $0, before: size.rawValue) < layout.bytes(of: $0, before: overlap)
         }
         _ = try await truncated.concurrentMap { number throws(RBDError) in
-            try await images.renewIfDue(lease, info.name)
-            try await CloneFlattener(dataImages).copyUp(number, upTo: overlap, from: copy.reader, info, lease)
+            try await lease.renewIfDue(info.name)
+            try await CloneFlattener(dataStore).copyUp(number, upTo: overlap, from: copy.reader, info, lease)
         }
     }
 
@@ -117,14 +108,14 @@ struct CloneFlattener: Sendable {
         guard header.snapshots.isEmpty, header.parent == nil else { return [] }
         // Skip this step while clients have the image open, because they keep marking blocks as owned. A later flatten
         // of the closed image removes the attributes.
-        guard try await !images.openHandles(of: info).contains(where: { $0.watcher != nil }) else { return [] }
+        guard try await !clients.openHandles(of: info).contains(where: { $0.watcher != nil }) else { return [] }
         if !header.hasWholeObjects {
-            let dataImages = try await images.usingDataPool(header, info.name)
-            try await dataImages.forEachPart(info.name, nil) { part throws(RBDError) in
-                try await dataImages.forEachObject(prefix: header.objectPrefix, in: part, info.name, nil) {
+            let dataStore = try await store.usingDataPool(header, info.name)
+            try await DataObjects(dataStore).forEachPart(info.name, nil) { part throws(RBDError) in
+                try await DataObjects(dataStore).forEachObject(prefix: header.objectPrefix, in: part, info.name, nil) {
                     object throws(RBDError) in
-                    try await images.renewIfDue(lease, info.name)
-                    _ = try await dataImages.performGuarded(
+                    try await lease.renewIfDue(info.name)
+                    _ = try await dataStore.performGuarded(
                         [.assertExists, .removeAttribute(name: OwnBlocks.attribute)], on: object, info.name)
                 }
             }
@@ -136,20 +127,20 @@ struct CloneFlattener: Sendable {
     private func requireParent(_ info: ImageInfo) throws(RBDError) {
         let isClone = info.header.parent != nil || info.header.flattened != nil
         guard !isClone, info.header.hasWholeObjects || !info.header.snapshots.isEmpty else { return }
-        throw .invalid("image '\(images.displayName(info.name))' has no parent: there is nothing to flatten")
+        throw .invalid("image '\(store.displayName(info.name))' has no parent: there is nothing to flatten")
     }
 
     /// The current state of the image, whatever its name is. Throws EBUSY when it was rolled back since, or has another parent.
     private func reload(_ seen: ImageInfo) async throws(RBDError) -> ImageInfo {
-        guard let header = try await images.header(of: seen.id, seen.name), !header.isBeingRemoved else {
-            throw .notFound(images.displayName(seen.name))
+        guard let header = try await store.header(of: seen.id, seen.name), !header.isBeingRemoved else {
+            throw .notFound(store.displayName(seen.name))
         }
         let isSame =
             if let now = header.parent, let before = seen.header.parent { now.isSame(as: before) } else { true }
         guard isSame, header.lastRollback == seen.header.lastRollback else {
-            throw .contended(images.displayName(seen.name))
+            throw .contended(store.displayName(seen.name))
         }
-        return ImageInfo(name: try await images.name(of: seen.id) ?? seen.name, id: seen.id, header: header)
+        return ImageInfo(name: try await store.name(of: seen.id) ?? seen.name, id: seen.id, header: header)
     }
 
     /// The data to copy from the layers below.
@@ -161,15 +152,10 @@ struct CloneFlattener: Sendable {
 
     private func copyUp(of info: ImageInfo) async throws(RBDError) -> CopyUp? {
         guard let parent = info.header.parent else { return nil }
-        let layers = try await images.layers(from: parent, info.name)
-        do {
-            let reader = try await images.reader(of: layers)
-            return CopyUp(reader: reader, numbers: try await objects(showing: layers, parent.overlap.rawValue, info))
-        } catch let error as RADOSError {
-            throw RBDError(error, images.displayName(info.name))
-        } catch let error as RBDError {
-            throw error
-        } catch { preconditionFailure("\(error)") }
+        let layers = try await store.layers(from: parent, info.name)
+        let reader: LayerReader
+        do { reader = try await store.reader(of: layers) } catch { throw RBDError(error, store.displayName(info.name)) }
+        return CopyUp(reader: reader, numbers: try await objects(showing: layers, parent.overlap.rawValue, info))
     }
 
     /// Copies the data that the image inherits from its parent. The cost depends on the amount of data in the layers
@@ -178,24 +164,21 @@ struct CloneFlattener: Sendable {
         _ copy: CopyUp, _ info: inout ImageInfo, _ lease: ChangeLease, _ progress: Progress?
     ) async throws(RBDError) {
         let batchSize = Int(max(1, min(1024, ImageLimits.flattenBatchBytes / info.header.objectSize)))
-        var (done, began) = (0, images.now())
+        var (done, began) = (0, store.now())
         while done < copy.numbers.count {
-            if images.now().seconds &- began.seconds > ImageLimits.leaseYieldSeconds {
-                try await images.yieldLease(lease, info.name)
-                began = images.now()
-                try await images.acquire(lease, on: info)
-                lease.renewed(began)
+            if store.now().seconds &- began.seconds > ImageLimits.leaseYieldSeconds {
+                began = try await lease.lend(info)
                 info = try await reload(info)
             }
             // Another command has flattened the image.
             guard let parent = info.header.parent else { return }
-            let (dataImages, seen, before) = (try await images.usingDataPool(info.header, info.name), info, done)
+            let (dataStore, seen, before) = (try await store.usingDataPool(info.header, info.name), info, done)
             let numbers = Array(copy.numbers[done..<min(done + batchSize, copy.numbers.count)])
             _ = try await numbers.concurrentMap(progress: {
                 progress?(UInt64(before + $0), UInt64(copy.numbers.count) + 1)
             }
             ) { number throws(RBDError) in
-                try await CloneFlattener(dataImages).copyUp(
+                try await CloneFlattener(dataStore).copyUp(
                     number, upTo: parent.overlap.rawValue, from: copy.reader, seen, lease)
             }
             done += numbers.count
@@ -209,13 +192,10 @@ struct CloneFlattener: Sendable {
         let found = Mutex<Set<UInt64>>([])
         var overlap = overlap
         for layer in layers {
-            let there: Images
-            do { there = try await images.images(in: layer.pool, layer.namespace) } catch {
-                throw RBDError(error, images.displayName(info.name))
-            }
+            let there = try await store.neighbour(layer.pool, layer.namespace, for: store.displayName(info.name))
             let (end, layout) = (overlap, info.header.layout)
-            try await there.forEachPart(info.name, nil) { part throws(RBDError) in
-                try await there.forEachObject(
+            try await DataObjects(there).forEachPart(info.name, nil) { part throws(RBDError) in
+                try await DataObjects(there).forEachObject(
                     prefix: String(decoding: layer.prefix, as: UTF8.self), in: part, info.name, nil, at: layer.snap
                 ) { object throws(RBDError) in
                     guard let number = ImageNaming.number(of: object, prefix: layer.prefix) else { return }
@@ -245,18 +225,18 @@ struct CloneFlattener: Sendable {
             var start = run.range.lowerBound
             while start < run.range.upperBound {
                 let stop = min(run.range.upperBound, start + ImageLimits.copiedBytes)
-                try await images.renewIfDue(lease, info.name)
+                try await lease.renewIfDue(info.name)
                 var pieces: [(offset: UInt64, data: Bytes)] = []
                 for range in layout.ranges(of: start..<stop, in: number) {
                     do { pieces += try await reader.read(range) } catch {
-                        throw RBDError(error, images.displayName(info.name))
+                        throw RBDError(error, store.displayName(info.name))
                     }
                 }
                 let data = LayerPieces.join(
                     pieces.map { (layout.locate(of: $0.offset).offset, $0.data) }, in: start..<stop)
                 // An all-zero block is skipped, because the image reads as zeros without it.
                 if !data.isAllZero {
-                    try await images.perform(
+                    try await store.perform(
                         [BlockOwnership.take(0..<0, filling: [.init(offset: start, data: data)])], on: object,
                         info.name, in: SnapshotScope(context: info.header.context))
                 }
@@ -275,30 +255,23 @@ struct CloneFlattener: Sendable {
         let layout = info.header.layout
         var pieces: [(offset: UInt64, data: Bytes)] = []
         for range in layout.ranges(of: 0..<end, in: number) {
-            do { pieces += try await reader.read(range) } catch { throw RBDError(error, images.displayName(info.name)) }
+            do { pieces += try await reader.read(range) } catch { throw RBDError(error, store.displayName(info.name)) }
         }
         let parent = pieces.map { (offset: layout.locate(of: $0.offset).offset, data: $0.data) }
         let steps = [.create(exclusive: true)] + LayerPieces.writes(parent, in: 0..<end)
         // If the parent has only zeros here, a missing object reads the same.
         guard steps.count > 1 else { return }
-        try await images.renewIfDue(lease, info.name)
-        _ = try await images.performGuarded(
+        try await lease.renewIfDue(info.name)
+        _ = try await store.performGuarded(
             steps, on: object, info.name, failing: Errno.exists,
             in: SnapshotScope(context: info.header.copyUpContext(of: number)))
     }
 
     /// The blocks that an object owns.
     private func ownBlocks(_ object: ObjectName, _ name: Name) async throws(RBDError) -> OwnBlocks {
-        do {
-            return try BlockOwnership.decode(
-                try await images.pool.perform([BlockOwnership.get], on: object).first ?? .empty)
-        } catch let error as RADOSError {
-            if error.isAnswer, error.errno == Errno.noEntry { return .none }
-            throw RBDError(error, images.displayName(name))
-        } catch {
-            throw RBDError(
-                errno: Errno.inputOutput, "image '\(images.displayName(name))': an object cannot be read: \(error)")
-        }
+        try await store.queryIfExists([BlockOwnership.get], on: object, name, "an object") {
+            try BlockOwnership.decode($0.first ?? .empty)
+        } ?? OwnBlocks.none
     }
 
     /// The operations that zero an object from offset `inside` on, where the image ends. A partly truncated block is
@@ -312,15 +285,12 @@ struct CloneFlattener: Sendable {
         let (end, block) = (header.size.rawValue, OwnBlocks.block)
         guard end < parent.overlap.rawValue, inside % block != 0 else { return [zero] }
         let range = end / block * block..<min(parent.overlap.rawValue, end / block * block + block)
-        do {
-            let pieces = try await images.reader(of: try await images.layers(from: parent, info.name)).read(range)
+        let layers = try await store.layers(from: parent, info.name)
+        do throws(RADOSError) {
+            let pieces = try await store.reader(of: layers).read(range)
             let start = inside / block * block
             let filling = BlockOwnership.Filling(offset: start, data: LayerPieces.join(pieces, in: range))
             return [BlockOwnership.take(inside..<start + block, filling: [filling]), zero]
-        } catch let error as RADOSError {
-            throw RBDError(error, images.displayName(info.name))
-        } catch let error as RBDError {
-            throw error
-        } catch { preconditionFailure("\(error)") }
+        } catch { throw RBDError(error, store.displayName(info.name)) }
     }
 }

@@ -7,39 +7,33 @@ import Wire
 ///
 /// While a parent's header lists a clone, the clone's header refers to that parent. A child entry without this back
 /// reference is left over from an interrupted command, and is removed when it is found.
-struct ImageClones: Sendable {
-    private let images: Images
+package struct ImageClones: Sendable {
+    private let store: ImageStore
 
-    init(_ images: Images) { self.images = images }
-
-    /// Makes an image that has the contents of this snapshot, and takes no space until it is written.
-    @discardableResult
-    func clone(
-        _ snapshotName: Name, of name: Name, to child: Name, in target: Images, options: ImageOptions? = nil
-    ) async throws(RBDError) -> ImageInfo {
-        try await clone(snapshotName, of: name, to: child, in: target, options: options) { _ in }
-    }
+    package init(_ store: ImageStore) { self.store = store }
 
     /// Makes a clone. `prepare` gets its id, and changes its header before it can be opened.
-    func clone(
-        _ snapshotName: Name, of name: Name, to child: Name, in target: Images, options: ImageOptions?,
-        prepare: (String) async throws(RBDError) -> Void
+    @discardableResult
+    package func clone(
+        _ snapshotName: Name, of name: Name, to child: Name, in target: ImageStore, options: ImageOptions?,
+        prepare: (String) async throws(RBDError) -> Void = { _ in }
     ) async throws(RBDError) -> ImageInfo {
-        let info = try await images.info(name)
-        try images.require(.clone, on: info)
+        let info = try await store.info(name)
+        try store.require(.clone, on: info)
         return try await clone(
-            try images.find(snapshotName, info), of: info, to: child, in: target, options: options, prepare: prepare)
+            try ImageSnapshots(store).find(snapshotName, info), of: info, to: child, in: target, options: options,
+            prepare: prepare)
     }
 
     /// Makes a clone of an image that was already looked up, perhaps in the trash. It may be larger than the snapshot.
-    func clone(
-        _ snapshot: ImageSnapshot, of info: ImageInfo, to child: Name, in target: Images, size: ByteCount? = nil,
+    package func clone(
+        _ snapshot: ImageSnapshot, of info: ImageInfo, to child: Name, in target: ImageStore, size: ByteCount? = nil,
         options: ImageOptions?, prepare: (String) async throws(RBDError) -> Void
     ) async throws(RBDError) -> ImageInfo {
         let parent = ImageParent(
-            pool: images.pool.id, namespace: images.pool.namespace, id: info.id, snap: snapshot.id,
+            pool: store.pool.id, namespace: store.pool.namespace, id: info.id, snap: snapshot.id,
             overlap: snapshot.size)
-        let metadata = try await images.metadata(of: info, beginningWith: "").map {
+        let metadata = try await ImageMetadata(store).metadata(of: info, beginningWith: "").map {
             KeyValue(ImageNaming.metadataKey($0.key), Bytes($0.value))
         }
         // A clone that is too deep could not be opened.
@@ -48,14 +42,14 @@ struct ImageClones: Sendable {
             if error.errno == Errno.noEntry { _ = try await reloadSnapshot(snapshot, of: info) }
             throw error
         }
-        try await WriterFence(images).endLateWrites(to: info)
+        try await WriterFence(store).endLateWrites(to: info)
         var options = options ?? ImageOptions(order: info.header.order)
         if options.clonesWholeObjects != false { options.inheritSharing(from: info.header) }
         // Ceph's clients could open a clone of whole objects, and would then fail to read its parent.
         if !info.header.hasWholeObjects { options.prefersWholeObjects = false }
         var made: String?
         do throws(RBDError) {
-            return try await target.create(
+            return try await ImageCreator(target).create(
                 child, size: size ?? snapshot.size, options: options, parent: parent
             ) { id throws(RBDError) in
                 made = id
@@ -78,13 +72,13 @@ struct ImageClones: Sendable {
     /// The current state of a snapshot. Throws ENOENT when it was removed since, or is being removed.
     private func reloadSnapshot(_ snapshot: ImageSnapshot, of parent: ImageInfo) async throws(RBDError) -> ImageSnapshot
     {
-        let found = try await images.header(of: parent.id, parent.name)
-        if let found { try images.require(.clone, on: ImageInfo(name: parent.name, id: parent.id, header: found)) }
+        let found = try await store.header(of: parent.id, parent.name)
+        if let found { try store.require(.clone, on: ImageInfo(name: parent.name, id: parent.id, header: found)) }
         guard let now = found?.snapshots.first(where: { $0.id == snapshot.id }), !now.isBeingRemoved, !now.isHidden
         else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "snapshot '\(images.displayName(parent.name))@\(ImageSpec.displayName(snapshot.name))' was removed meanwhile"
+                "snapshot '\(store.displayName(parent.name, at: snapshot.name))' was removed meanwhile"
             )
         }
         return now
@@ -100,18 +94,18 @@ struct ImageClones: Sendable {
                 .compareOmap(key: ImageNaming.snapshotKey(snapshot.id), expected: snapshot.encoded),
                 .setOmap(entries: [
                     KeyValue(ImageNaming.childKey(child), child.encoded),
-                    KeyValue(ImageNaming.childrenChanged, ImageNaming.number(images.randomID())),
+                    KeyValue(ImageNaming.childrenChanged, ImageNaming.number(store.randomID())),
                 ]),
             ]
-            if try await images.performGuarded(steps, on: ImageNaming.header(parent.id), parent.name) { return }
+            if try await store.performGuarded(steps, on: ImageNaming.header(parent.id), parent.name) { return }
         }
-        throw .contended(images.displayName(parent.name))
+        throw .contended(store.displayName(parent.name))
     }
 
     // MARK: Children
 
     /// The clones of a snapshot of an image, or of all.
-    func children(of info: ImageInfo, at snap: SnapID? = nil) async throws(RBDError) -> [ImageChild] {
+    package func children(of info: ImageInfo, at snap: SnapID? = nil) async throws(RBDError) -> [ImageChild] {
         try await clones(of: info.id, info.name, at: snap).children
     }
 
@@ -121,35 +115,26 @@ struct ImageClones: Sendable {
     ) async throws(RBDError) -> (children: [ImageChild], mark: Bytes?) {
         var (listed, mark, after): ([ImageChild], Bytes?, Bytes?) = ([], nil, .empty)
         while let last = after {
-            do {
-                let outputs = try await images.pool.perform(
-                    [
-                        .getOmap(keys: [ImageNaming.childrenChanged]),
-                        .listOmap(after: last, prefix: ImageNaming.children(of: snap), limit: ImageLimits.listing),
-                    ], on: ImageNaming.header(id))
+            let steps: [ObjectOperation] = [
+                .getOmap(keys: [ImageNaming.childrenChanged]),
+                .listOmap(after: last, prefix: ImageNaming.children(of: snap), limit: ImageLimits.listing),
+            ]
+            let found: Void? = try await store.queryIfExists(steps, on: ImageNaming.header(id), name, "its clones") {
+                outputs in
                 guard outputs.count == 2 else { throw WireError("an answer is missing") }
-                var reader = ByteReader(outputs[0])
-                let marks = try reader.readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }
-                if last.isEmpty { mark = marks.first?.value }
-                reader = ByteReader(outputs[1])
-                let entries = try reader.readArray(atMost: Int(ImageLimits.listing)) { r throws(WireError) in
-                    try KeyValue(from: &r)
-                }
-                for entry in entries { listed.append(try ImageChild(decoding: entry.value)) }
-                after = try reader.readBool() ? entries.last?.key : nil
-            } catch let error as RADOSError {
-                if error.isAnswer, error.errno == Errno.noEntry { return ([], nil) }
-                throw RBDError(error, images.displayName(name))
-            } catch {
-                throw RBDError(
-                    errno: Errno.inputOutput, "image '\(images.displayName(name))': its clones cannot be read: \(error)"
+                let (marks, page) = (
+                    try [KeyValue](decoding: outputs[0], atMost: 1), try OmapPage(decoding: outputs[1])
                 )
+                if last.isEmpty { mark = marks.first?.value }
+                for entry in page.entries { listed.append(try ImageChild(decoding: entry.value)) }
+                after = page.continuation
             }
+            if found == nil { return ([], nil) }
         }
         let exists = try await listed.concurrentMap { child throws(RBDError) in try await childExists(child, of: id) }
         let gone = zip(listed, exists).filter { !$0.1 }.map { ImageNaming.childKey($0.0) }
         if !gone.isEmpty {
-            _ = try await images.performGuarded(
+            _ = try await store.performGuarded(
                 [.assertExists, .removeOmap(keys: gone)], on: ImageNaming.header(id), name)
         }
         return (zip(listed, exists).filter(\.1).map(\.0), mark)
@@ -157,23 +142,18 @@ struct ImageClones: Sendable {
 
     /// False if the child entry is left over from an interrupted command.
     private func childExists(_ child: ImageChild, of id: String) async throws(RBDError) -> Bool {
-        let there: Images
-        do { there = try await images.images(in: child.pool, child.namespace) } catch {
-            if error.errno == Errno.noEntry { return false }
-            throw RBDError(error, child.id)
+        guard let there = try await store.neighbourIfExists(child.pool, child.namespace, for: child.id) else {
+            return false
         }
         let parents = try await there.header(of: child.id, Name(child.id))?.parents ?? []
         return parents.contains {
-            $0.pool == images.pool.id && $0.namespace == images.pool.namespace && $0.id == id && $0.snap == child.snap
+            $0.pool == store.pool.id && $0.namespace == store.pool.namespace && $0.id == id && $0.snap == child.snap
         }
     }
 
     /// The pool and the name of a clone, for display. The name is nil if the clone has none.
     func spec(ofChild child: ImageChild) async throws(RBDError) -> (pool: Name, name: Name?) {
-        let there: Images
-        do { there = try await images.images(in: child.pool, child.namespace) } catch {
-            throw RBDError(error, child.id)
-        }
+        let there = try await store.neighbour(child.pool, child.namespace, for: child.id)
         return (there.pool.name, try await there.name(of: child.id))
     }
 
@@ -196,7 +176,7 @@ struct ImageClones: Sendable {
     /// Removes an image from the child list of each parent in `before`, unless the image still depends on that parent.
     func detachFromParent(_ before: [ImageParent], _ id: String, _ name: Name) async throws(RBDError) {
         guard !before.isEmpty else { return }
-        let now = try await images.header(of: id, name)?.parents ?? []
+        let now = try await store.header(of: id, name)?.parents ?? []
         for parent in before where !now.contains(where: { $0.isSame(as: parent) }) {
             try await detachFromParent(parent, id, name)
         }
@@ -204,8 +184,8 @@ struct ImageClones: Sendable {
 
     /// Detaches an image if only `snap`, a snapshot or the head, refers to the parent. Ceph clients do that themselves,
     /// unless the oldest snapshot has no parent: they look for it only there.
-    func detachForCephClient(_ id: String, releasing snap: SnapID) async throws(RBDError) {
-        guard let header = try await images.header(of: id, Name(id)), let parent = header.parents.first,
+    package func detachForCephClient(_ id: String, releasing snap: SnapID) async throws(RBDError) {
+        guard let header = try await store.header(of: id, Name(id)), let parent = header.parents.first,
             let oldest = header.snapshots.min(by: { $0.id < $1.id }), oldest.parent == nil
         else { return }
         // Ceph clients hide a snapshot first, so it cannot get new clones.
@@ -219,13 +199,9 @@ struct ImageClones: Sendable {
     /// Removes an image from the children of a parent. A snapshot or a deleted parent that was kept only for this
     /// image is removed.
     func detachFromParent(_ parent: ImageParent, _ id: String, _ name: Name) async throws(RBDError) {
-        let there: Images
-        do { there = try await images.images(in: parent.pool, parent.namespace) } catch {
-            // The parent was removed with its pool.
-            if error.errno == Errno.noEntry { return }
-            throw RBDError(error, images.displayName(name))
-        }
-        let child = ImageChild(pool: images.pool.id, namespace: images.pool.namespace, id: id, snap: parent.snap)
+        guard let there = try await store.neighbourIfExists(parent.pool, parent.namespace, for: store.displayName(name))
+        else { return }
+        let child = ImageChild(pool: store.pool.id, namespace: store.pool.namespace, id: id, snap: parent.snap)
         _ = try await there.performGuarded(
             [.assertExists, .removeOmap(keys: [ImageNaming.childKey(child)])], on: ImageNaming.header(parent.id), name)
         do throws(RBDError) { try await ImageSnapshots(there).removeUnusedHiddenSnapshots(parent.id, name) } catch {

@@ -24,7 +24,7 @@ public struct ImageLocation: Hashable, Sendable {
 extension Images {
     /// The location and name of an image, for display.
     public func location(of info: ImageInfo) async throws(RBDError) -> ImageLocation {
-        try await location(of: ImagePlace(pool: pool.id, namespace: pool.namespace, id: info.id))
+        try await location(of: ImagePlace(info.id, in: store))
     }
 
     /// The pool, namespace and name of the image at `place`, for display.
@@ -40,7 +40,7 @@ extension Images {
             location.snapshot = snapshot.formerName ?? snapshot.name
             location.isHidden = snapshot.isHidden
         }
-        if location.name == nil { location.nameInTrash = try? await there.trashEntry(parent.id).name }
+        if location.name == nil { location.nameInTrash = try? await ImageTrash(there).trashEntry(parent.id).name }
         return location
     }
 
@@ -61,16 +61,15 @@ extension Images {
             result.append(location)
             guard areAll, let header = try await there.header(of: child.id, Name(child.id)) else { continue }
             let info = ImageInfo(name: location.name ?? Name(child.id), id: child.id, header: header)
-            result += try await there.locations(ofChildrenOf: info, areAll: true)
+            result += try await Images(there).locations(ofChildrenOf: info, areAll: true)
         }
         return result
     }
 
     private func locate(
         _ pool: PoolID, _ namespace: Name, _ id: String
-    ) async throws(RBDError) -> (Images, ImageLocation) {
-        let there: Images
-        do { there = try await images(in: pool, namespace) } catch { throw RBDError(error, id) }
+    ) async throws(RBDError) -> (ImageStore, ImageLocation) {
+        let there = try await store.neighbour(pool, namespace, for: id)
         let place = try PoolSpec(parsing: there.pool.name.text)
         return (there, ImageLocation(place: place, id: id, name: try await there.name(of: id)))
     }

@@ -9,7 +9,7 @@ import Wire
 /// inherits that range from the parent. That holds with `deep-flatten`. Without that feature, an earlier release might
 /// have written, flattened or shrunk the image while its snapshots continued to read from the parent.
 package struct ImageObject: Sendable {
-    private let images: Images
+    private let store: ImageStore
     private let id: String
     private let header: ImageHeader
     private let number: UInt64
@@ -17,11 +17,11 @@ package struct ImageObject: Sendable {
     /// Nil unless the object really belongs to the image in this pool. Any client can give an object in its own pool
     /// such a name.
     package init?(
-        _ name: Bytes, number: UInt64, in pool: PoolID, ofImage id: String, _ images: Images
+        _ name: Bytes, number: UInt64, in pool: PoolID, ofImage id: String, _ store: ImageStore
     ) async throws(RBDError) {
-        guard let header = try await images.header(of: id, Name(id)) else { return nil }
-        (self.images, self.id, self.header, self.number) = (images, id, header, number)
-        guard header.dataPool ?? images.poolID == pool, object.bytes == name.array else { return nil }
+        guard let header = try await store.header(of: id, Name(id)) else { return nil }
+        (self.store, self.id, self.header, self.number) = (store, id, header, number)
+        guard header.dataPool ?? store.poolID == pool, object.bytes == name.array else { return nil }
     }
 
     private var object: ObjectName { ImageNaming.dataObject(prefix: Array(header.objectPrefix.utf8), number: number) }
@@ -45,14 +45,14 @@ package struct ImageObject: Sendable {
             .compareOmap(key: ImageNaming.snapshotKey(snap), expected: snapshot.encoded),
             .removeOmap(keys: [ImageNaming.parent, ImageNaming.flattened]),
             .setOmap(
-                entries: [KeyValue(ImageNaming.lastRollback, ImageNaming.number(images.randomID()))]
+                entries: [KeyValue(ImageNaming.lastRollback, ImageNaming.number(store.randomID()))]
                     + (snapshot.parent.map { [KeyValue(ImageNaming.parent, $0.encoded)] } ?? [])),
         ]
-        guard try await images.performGuarded(steps, on: ImageNaming.header(id), name) else {
-            throw RBDError(errno: Errno.tryAgain, "image '\(images.displayName(name))' has changed meanwhile")
+        guard try await store.performGuarded(steps, on: ImageNaming.header(id), name) else {
+            throw RBDError(errno: Errno.tryAgain, "image '\(store.displayName(name))' has changed meanwhile")
         }
         // A failure leaves a stale entry in the parent, which Nacre's commands remove.
-        try? await ImageClones(images).detachFromParent(header.parents, id, name)
+        try? await ImageClones(store).detachFromParent(header.parents, id, name)
     }
 
     /// True if the snapshot lacks the object, and either the snapshot or the image, but not both, inherits parent data
@@ -60,7 +60,7 @@ package struct ImageObject: Sendable {
     private func inheritsDifferently(at snapshot: ImageSnapshot) async throws(RBDError) -> Bool {
         let (then, now) = (overlap(of: snapshot.parent), overlap(of: header.parent))
         guard then != now else { return false }
-        let isThere = try await images.usingDataPool(header, name).performGuarded(
+        let isThere = try await store.usingDataPool(header, name).performGuarded(
             [.assertExists], on: object, name, in: SnapshotScope(snap: snapshot.id))
         guard !isThere else { return false }
         return try await hasData(snapshot.parent ?? header.parent, in: min(then, now)..<max(then, now))
@@ -76,7 +76,7 @@ package struct ImageObject: Sendable {
             ([header.parent] + header.snapshots.map(\.parent)).compactMap { $0?.truncated(to: ByteCount(0)) })
         {
             do throws(RBDError) {
-                if try await images.ancestors(from: parent, name).contains(where: { !$0.header.hasWholeObjects }) {
+                if try await store.ancestors(from: parent, name).contains(where: { !$0.header.hasWholeObjects }) {
                     return true
                 }
             } catch {
@@ -107,10 +107,10 @@ package struct ImageObject: Sendable {
     }
 
     private func versions() async throws(RBDError) -> ObjectSnapshots? {
-        let pool = try await images.usingDataPool(header, name).pool
+        let pool = try await store.usingDataPool(header, name).pool
         let output: Bytes
         do { output = try await pool.perform([.listSnaps], on: object).first ?? .empty } catch {
-            guard error.isAnswer, error.errno == Errno.noEntry else { throw RBDError(error, images.displayName(name)) }
+            guard error.isAnswer, error.errno == Errno.noEntry else { throw RBDError(error, store.displayName(name)) }
             return nil
         }
         var reader = ByteReader(output)
@@ -128,13 +128,13 @@ package struct ImageObject: Sendable {
 
     private func hasData(_ parent: ImageParent?, in bytes: Range<UInt64>) async throws(RBDError) -> Bool {
         guard !bytes.isEmpty else { return false }
-        let layers = try await images.layers(from: parent, name)
+        let layers = try await store.layers(from: parent, name)
         do throws(RADOSError) {
-            let reader = try await images.reader(of: layers)
+            let reader = try await store.reader(of: layers)
             for range in header.layout.ranges(of: bytes, in: number) {
                 if try await reader.read(range).contains(where: { !$0.data.isAllZero }) { return true }
             }
             return false
-        } catch { throw RBDError(error, images.displayName(name)) }
+        } catch { throw RBDError(error, store.displayName(name)) }
     }
 }

@@ -57,7 +57,7 @@ extension ImageGroups {
     }
 
     func snapshots(ofID id: String) async throws(RBDError) -> [GroupSnapshot] {
-        try await images.entries(of: Self.header(id), prefix: ImageNaming.snapshotPrefix, "the snapshots of a group") {
+        try await store.entries(of: Self.header(id), prefix: ImageNaming.snapshotPrefix, "the snapshots of a group") {
             entry throws(WireError) in try GroupSnapshot(decoding: entry.value)
         }
     }
@@ -123,7 +123,7 @@ extension ImageGroups {
         }
         var members: [String] = []
         for member in try await self.members(ofID: id) where member.isAttached {
-            if try await images.name(of: member.id) != nil {
+            if try await store.name(of: member.id) != nil {
                 members.append(member.id)
             } else {
                 // An interrupted command had removed the image from the group only in part, and the image was deleted since.
@@ -131,7 +131,7 @@ extension ImageGroups {
             }
         }
         var snapshot = GroupSnapshot(
-            id: ImageNaming.hexadecimal(images.randomID()), name: snapshotName, isComplete: false, images: members)
+            id: ImageNaming.hexadecimal(store.randomID()), name: snapshotName, isComplete: false, images: members)
         let begun = KeyValue(key(snapshot), snapshot.encoded)
         let steps: [ObjectOperation] = [
             .create(exclusive: false), .compareOmap(key: nameKey(snapshotName), expected: nil),
@@ -140,18 +140,15 @@ extension ImageGroups {
                     + (scheduledTime.map { [KeyValue(ImageNaming.scheduledKey(snapshot.id), ImageNaming.number($0))] }
                         ?? [])),
         ]
-        guard try await images.performGuarded(steps, on: Self.header(id), name) else {
+        guard try await store.performGuarded(steps, on: Self.header(id), name) else {
             throw snapshotExistsError(snapshotName, name)
         }
         do throws(RBDError) {
             let own = imageSnapshotName(snapshot, ofID: id)
-            try await AtomicSnapshots(images).snapshotAtomically(try await infos(members), named: { _ in own })
+            try await AtomicSnapshots(store).snapshotAtomically(try await infos(members), named: { _ in own })
             snapshot.isComplete = true
-            let end: [ObjectOperation] = [
-                .compareOmap(key: begun.key, expected: begun.value),
-                .setOmap(entries: [KeyValue(begun.key, snapshot.encoded)]),
-            ]
-            guard try await images.performGuarded(end, on: Self.header(id), name) else {
+            let end: [ObjectOperation] = .swap(begun.key, from: begun.value, to: snapshot.encoded)
+            guard try await store.performGuarded(end, on: Self.header(id), name) else {
                 throw RBDError(
                     errno: Errno.busy, "group '\(displayName(name))' is being changed by someone else: try again")
             }
@@ -167,11 +164,11 @@ extension ImageGroups {
     private func infos(_ ids: [String]) async throws(RBDError) -> [ImageInfo] {
         var infos: [ImageInfo] = []
         for id in ids {
-            guard let name = try await images.name(of: id) else {
+            guard let name = try await store.name(of: id) else {
                 throw RBDError(
                     errno: Errno.noEntry, "the image with the id \(id) does not exist: take it out of the group")
             }
-            infos.append(try await images.pinned(name, toID: id).info(name))
+            infos.append(try await store.pinned(name, toID: id).info(name))
         }
         return infos
     }
@@ -189,11 +186,9 @@ extension ImageGroups {
             // Mark it first, so that a command that is still creating it does not report success.
             var marked = snapshot
             (marked.isComplete, marked.isBeingRemoved) = (false, true)
-            let steps: [ObjectOperation] = [
-                .assertExists, .compareOmap(key: key(snapshot), expected: snapshot.encoded),
-                .setOmap(entries: [KeyValue(key(snapshot), marked.encoded)]),
-            ]
-            guard try await images.performGuarded(steps, on: Self.header(id), snapshot.name) else {
+            let steps: [ObjectOperation] = .swap(
+                key(snapshot), from: snapshot.encoded, to: marked.encoded, after: [.assertExists])
+            guard try await store.performGuarded(steps, on: Self.header(id), snapshot.name) else {
                 throw RBDError(
                     errno: Errno.busy,
                     "group snapshot '\(ImageSpec.displayName(snapshot.name))' is being changed by someone else: try again"
@@ -209,9 +204,9 @@ extension ImageGroups {
         for image in snapshot.images {
             do throws(RBDError) {
                 // An image that has left the group may be in the trash by now.
-                let info = try await images.info(ofID: image)
-                try await ImageSnapshots(images).deleteSnapshot(try images.find(own, info), info)
-                _ = try? await images.notifyHeaderChanged(of: info)
+                let info = try await ImageTrash(store).info(ofID: image)
+                try await ImageSnapshots(store).deleteSnapshot(try ImageSnapshots(store).find(own, info), info)
+                _ = try? await ImageClients(store).notifyHeaderChanged(of: info)
             } catch {
                 // An image that does not exist any more has no snapshots.
                 guard error.errno == Errno.noEntry else { throw error }
@@ -219,10 +214,10 @@ extension ImageGroups {
         }
         // Another snapshot may have the name by now.
         let ownName = nameKey(snapshot.name)
-        _ = try await images.performGuarded(
+        _ = try await store.performGuarded(
             [.assertExists, .compareOmap(key: ownName, expected: Bytes(snapshot.id)), .removeOmap(keys: [ownName])],
             on: Self.header(id), snapshot.name)
-        _ = try await images.performGuarded(
+        _ = try await store.performGuarded(
             [.assertExists, .removeOmap(keys: [key(snapshot), ImageNaming.scheduledKey(snapshot.id)])],
             on: Self.header(id), snapshot.name)
     }
@@ -239,7 +234,7 @@ extension ImageGroups {
             .removeOmap(keys: [nameKey(snapshotName)]),
             .setOmap(entries: [KeyValue(key(old), renamed.encoded), KeyValue(nameKey(other), Bytes(old.id))]),
         ]
-        guard try await images.performGuarded(steps, on: Self.header(id), name) else {
+        guard try await store.performGuarded(steps, on: Self.header(id), name) else {
             throw snapshotExistsError(other, name)
         }
     }
@@ -268,13 +263,13 @@ extension ImageGroups {
         let own = imageSnapshotName(snapshot, ofID: id)
         for info in infos {
             // The snapshot may have been removed from this image only.
-            _ = try images.find(own, info)
-            try AttachmentRegistry(images).requireNoNVMeHost(of: info)
-            try await images.refreshClients(of: info)
-            try await images.requireNoWatchers(info.id, info.name)
+            _ = try ImageSnapshots(store).find(own, info)
+            try AttachmentRegistry(store).requireNoNVMeHost(of: info)
+            try await ImageClients(store).refreshClients(of: info)
+            try await ImageClients(store).requireNoWatchers(info.id, info.name)
         }
         for (index, info) in infos.enumerated() {
-            try await images.pinned(to: info).rollBack(info.name, to: own)
+            try await SnapshotRollback(of: info.name, in: store.pinned(to: info), to: own).run()
             progress?(UInt64(index + 1), UInt64(infos.count) + 1)
         }
         progress?(1, 1)

@@ -8,12 +8,14 @@ import Wire
 /// `rbd_group_directory` has the names of groups with their ids. `rbd_group_header.ID` has the images and snapshots of
 /// a group, and the header of each image names its group.
 public struct ImageGroups: Sendable {
-    let images: Images
+    let store: ImageStore
     /// The pool's id, which is part of RBD's entries.
     let pool: PoolID
 
     /// The groups in the same pool and namespace as `images`.
-    public init(_ images: Images, pool: PoolID) { (self.images, self.pool) = (images, pool) }
+    public init(_ images: Images, pool: PoolID) { (store, self.pool) = (images.store, pool) }
+
+    package init(_ store: ImageStore) { (self.store, pool) = (store, store.poolID) }
 
     static let directory = ObjectName("rbd_group_directory")
     static func header(_ id: String) -> ObjectName { ObjectName("rbd_group_header." + id) }
@@ -23,7 +25,7 @@ public struct ImageGroups: Sendable {
     /// The names of all groups, sorted.
     public func list() async throws(RBDError) -> [Name] {
         let prefix = ImageNaming.nameKey("")
-        return try await images.entries(of: Self.directory, prefix: prefix, "the groups of '\(images.pool.name)'") {
+        return try await store.entries(of: Self.directory, prefix: prefix, "the groups of '\(store.pool.name)'") {
             entry throws(WireError) in Name(String(entry.key[prefix.count..<entry.key.count]))
         }
     }
@@ -31,7 +33,7 @@ public struct ImageGroups: Sendable {
     /// The id of a group. Throws ENOENT when there is none of this name.
     package func id(of name: Name) async throws(RBDError) -> String {
         let key = ImageNaming.nameKey(name)
-        let found = try await images.entries(of: Self.directory, prefix: key, "group '\(displayName(name))'") {
+        let found = try await store.entries(of: Self.directory, prefix: key, "group '\(displayName(name))'") {
             entry throws(WireError) -> (Bytes, String) in
             var value = ByteReader(entry.value)
             return (entry.key, try value.readString(atMost: 64))
@@ -45,11 +47,11 @@ public struct ImageGroups: Sendable {
     /// Makes a group. Throws EEXIST when there is one of this name.
     public func create(_ name: Name) async throws(RBDError) {
         try Self.validateName(name)
-        let id = ImageNaming.hexadecimal(images.randomID())
+        let id = ImageNaming.hexadecimal(store.randomID())
         let steps: [ObjectOperation] =
             [.create(exclusive: false), .compareOmap(key: ImageNaming.nameKey(name), expected: nil)]
             + addEntryOperations(name, id)
-        guard try await images.performGuarded(steps, on: Self.directory, name) else { throw groupExistsError(name) }
+        guard try await store.performGuarded(steps, on: Self.directory, name) else { throw groupExistsError(name) }
     }
 
     /// Gives a group another name. Throws EEXIST when that is taken.
@@ -62,7 +64,7 @@ public struct ImageGroups: Sendable {
                 .compareOmap(key: ImageNaming.nameKey(other), expected: nil),
                 .removeOmap(keys: [ImageNaming.nameKey(name)]),
             ] + addEntryOperations(other, id)
-        guard try await images.performGuarded(steps, on: Self.directory, name) else { throw groupExistsError(other) }
+        guard try await store.performGuarded(steps, on: Self.directory, name) else { throw groupExistsError(other) }
     }
 
     /// Removes a group with its snapshots; its images stay. A retry completes it after a crash.
@@ -70,8 +72,8 @@ public struct ImageGroups: Sendable {
         let id = try await id(of: name)
         for snapshot in try await snapshots(ofID: id) { try await remove(snapshot, ofID: id) }
         for member in try await members(ofID: id) { try await detachMember(member, from: id) }
-        try await images.removeObject(Self.header(id), name)
-        _ = try await images.performGuarded(
+        try await store.removeObject(Self.header(id), name)
+        _ = try await store.performGuarded(
             [
                 .compareOmap(key: ImageNaming.nameKey(name), expected: ImageNaming.string(id)),
                 .removeOmap(keys: [ImageNaming.nameKey(name), ImageNaming.idKey(id)]),
@@ -99,7 +101,7 @@ public struct ImageGroups: Sendable {
         }
     }
 
-    func displayName(_ name: Name) -> String { images.displayName(name) }
+    func displayName(_ name: Name) -> String { store.displayName(name) }
 
     // MARK: Images
 
@@ -127,7 +129,7 @@ public struct ImageGroups: Sendable {
     /// The images of a group, in the order of their ids.
     func members(ofID id: String) async throws(RBDError) -> [Member] {
         let prefix = memberKey("")
-        return try await images.entries(of: Self.header(id), prefix: prefix, "the images of a group") {
+        return try await store.entries(of: Self.header(id), prefix: prefix, "the images of a group") {
             entry throws(WireError) in
             Member(id: String(entry.key[prefix.count..<entry.key.count]), isAttached: entry.value == Bytes([0]))
         }
@@ -137,7 +139,7 @@ public struct ImageGroups: Sendable {
     public func images(of name: Name) async throws(RBDError) -> [Name] {
         var names: [Name] = []
         for member in try await members(ofID: try await id(of: name)) where member.isAttached {
-            if let name = try await images.name(of: member.id) { names.append(name) }
+            if let name = try await store.name(of: member.id) { names.append(name) }
         }
         return names.sorted()
     }
@@ -146,8 +148,8 @@ public struct ImageGroups: Sendable {
     /// an incomplete member. Then the image's header records the group. Finally, the group marks the member as
     /// complete.
     public func add(_ image: Name, to name: Name) async throws(RBDError) {
-        let (group, info) = (try await id(of: name), try await images.info(image))
-        try images.require(.addToGroup, on: info)
+        let (group, info) = (try await id(of: name), try await store.info(image))
+        try store.require(.addToGroup, on: info)
         if info.header.isInGroup { _ = try await detachFromRemovedGroup(info) }
         func addEntryOperations(_ state: UInt8) -> [ObjectOperation] {
             [.create(exclusive: false), .setOmap(entries: [KeyValue(memberKey(info.id), Bytes([state]))])]
@@ -156,7 +158,7 @@ public struct ImageGroups: Sendable {
             throw RBDError(
                 errno: Errno.exists, "image '\(displayName(image))' is in group '\(displayName(name))' already")
         }
-        try await images.perform(addEntryOperations(1), on: Self.header(group), name)
+        try await store.perform(addEntryOperations(1), on: Self.header(group), name)
         for expected in [nil, encodeMembership(group)] as [Bytes?] {
             let steps: [ObjectOperation] = [
                 .assertExists, .compareOmap(key: ImageNaming.removing, expected: nil),
@@ -165,22 +167,22 @@ public struct ImageGroups: Sendable {
                 .compareOmap(key: ImageNaming.group, expected: expected),
                 .setOmap(entries: [KeyValue(ImageNaming.group, encodeMembership(group))]),
             ]
-            guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), image) else { continue }
-            if await images.pool.level.supports(.groupsInTrash) {
+            guard try await store.performGuarded(steps, on: info.headerObject, image) else { continue }
+            if await store.pool.level.supports(.groupsInTrash) {
                 let mark = KeyValue(ImageNaming.groupedKey(info.id), .empty)
-                try await images.perform(
+                try await store.perform(
                     [.create(exclusive: false), .setOmap(entries: [mark])], on: ImageNaming.trash, name)
             }
-            return try await images.perform(addEntryOperations(0), on: Self.header(group), name)
+            return try await store.perform(addEntryOperations(0), on: Self.header(group), name)
         }
-        try await images.perform([.removeOmap(keys: [memberKey(info.id)])], on: Self.header(group), name)
+        try await store.perform([.removeOmap(keys: [memberKey(info.id)])], on: Self.header(group), name)
         throw RBDError(
             errno: Errno.exists, "image '\(displayName(image))' is in another group: remove it from that group first")
     }
 
     /// Removes an image from a group. The group's snapshots of it stay. Throws ENOENT when it is not in the group.
     public func remove(_ image: Name, from name: Name) async throws(RBDError) {
-        let (group, info) = (try await id(of: name), try await images.info(image))
+        let (group, info) = (try await id(of: name), try await store.info(image))
         guard let member = try await members(ofID: group).first(where: { $0.id == info.id }) else {
             throw RBDError(errno: Errno.noEntry, "image '\(displayName(image))' is not in group '\(displayName(name))'")
         }
@@ -190,16 +192,16 @@ public struct ImageGroups: Sendable {
     /// True if the image's group was removed while the image was being added to it. In that case, this removes the
     /// group from the image's header.
     func detachFromRemovedGroup(_ info: ImageInfo) async throws(RBDError) -> Bool {
-        let header = ImageNaming.header(info.id)
+        let header = info.headerObject
         guard let (entry, group, place) = try await storedMembership(of: info) else { return true }
         guard place == pool.rawValue else { return false }
         let key = ImageNaming.idKey(group)
-        let groups = try await images.entries(of: Self.directory, prefix: key, "the groups of '\(images.pool.name)'") {
+        let groups = try await store.entries(of: Self.directory, prefix: key, "the groups of '\(store.pool.name)'") {
             $0.key
         }
         guard !groups.contains(key) else { return false }
         try await removeGroupMark(of: info.id)
-        _ = try await images.performGuarded(
+        _ = try await store.performGuarded(
             [.assertExists, .compareOmap(key: entry.key, expected: entry.value), .removeOmap(keys: [entry.key])],
             on: header, info.name)
         return true
@@ -217,8 +219,8 @@ public struct ImageGroups: Sendable {
     private func storedMembership(of info: ImageInfo) async throws(RBDError) -> (
         entry: KeyValue, group: String, pool: Int64
     )? {
-        let header = ImageNaming.header(info.id)
-        let found = try await images.entries(of: header, prefix: ImageNaming.group, "image '\(displayName(info.name))'")
+        let header = info.headerObject
+        let found = try await store.entries(of: header, prefix: ImageNaming.group, "image '\(displayName(info.name))'")
         {
             entry throws(WireError) -> (entry: KeyValue, group: String, pool: Int64) in
             var reader = ByteReader(entry.value)
@@ -231,7 +233,7 @@ public struct ImageGroups: Sendable {
     }
 
     private func removeGroupMark(of id: String) async throws(RBDError) {
-        _ = try await images.performGuarded(
+        _ = try await store.performGuarded(
             [.assertExists, .removeOmap(keys: [ImageNaming.groupedKey(id)])], on: ImageNaming.trash, Name(id))
     }
 
@@ -241,9 +243,18 @@ public struct ImageGroups: Sendable {
             .removeOmap(keys: [ImageNaming.group]),
         ]
         // An incomplete member may belong to another group, which then needs the mark.
-        let wasMember = try await images.performGuarded(steps, on: ImageNaming.header(member.id), Name(member.id))
+        let wasMember = try await store.performGuarded(steps, on: ImageNaming.header(member.id), Name(member.id))
         if wasMember || member.isAttached { try await removeGroupMark(of: member.id) }
-        _ = try await images.performGuarded(
+        _ = try await store.performGuarded(
             [.assertExists, .removeOmap(keys: [memberKey(member.id)])], on: Self.header(group), Name(member.id))
+    }
+
+    /// Takes an image out of its group if that group no longer exists. Returns the updated image.
+    func leaveGroupIfRemoved(_ info: ImageInfo) async throws(RBDError) -> ImageInfo {
+        var info = info
+        if info.header.isInGroup, try await detachFromRemovedGroup(info) {
+            info.header.isInGroup = false
+        }
+        return info
     }
 }

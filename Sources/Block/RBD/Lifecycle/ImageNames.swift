@@ -8,10 +8,10 @@ import Wire
 ///
 /// During a rename, the objects of both names are marked. A marked name is valid only if the directory lists the image
 /// under it. So one request on the directory commits the rename, and a crash never leaves an image with two names.
-struct ImageNames: Sendable {
-    private let images: Images
+package struct ImageNames: Sendable {
+    private let store: ImageStore
 
-    init(_ images: Images) { self.images = images }
+    package init(_ store: ImageStore) { self.store = store }
 
     /// Renames an image, which may be open.
     ///
@@ -22,61 +22,54 @@ struct ImageNames: Sendable {
     ///
     /// The command has the image's `ChangeLease` during this. Repeated after a crash, it completes. With other names,
     /// it first removes what was left.
-    func rename(_ name: Name, to other: Name) async throws(RBDError) {
+    package func rename(_ name: Name, to other: Name) async throws(RBDError) {
         try ImageSpec.checkName(name)
         try ImageSpec.checkName(other)
-        guard name != other else { throw .exists(images.displayName(other)) }
-        guard try await images.claim(name) != nil else {
+        guard name != other else { throw .exists(store.displayName(other)) }
+        guard try await store.claim(name) != nil else {
             if try await finishRenameIfCommitted(name, to: other) { return }
-            throw .notFound(images.displayName(name))
+            throw .notFound(store.displayName(name))
         }
-        let info = try await images.info(name)
-        let lease = try await images.takeLease(on: info)
-        do throws(RBDError) {
-            let now = try await images.info(name)
-            guard now.id == info.id else { throw .contended(images.displayName(name)) }
+        let info = try await store.info(name)
+        try await store.withLease(on: info) { lease throws(RBDError) in
+            let now = try await store.reload(info)
             try await requireNoTrashMark(info, lease)
             // Reserve the new name before marking the old name, because Ceph clients cannot find an image by a marked
             // name.
             try await reserveName(other, for: info.id)
             try await setRenameMark(name, of: info.id)
-            let reserved = try await images.reservation(of: name, for: now, in: images, but: lease.cookie)
+            let reserved = try await FormerNames(store).reservation(of: name, for: now, in: store, but: lease.cookie)
             if let reserved {
                 let steps = [lease.guardStep, .setOmap(entries: [reserved])]
-                guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), name) else {
-                    throw .contended(images.displayName(name))
-                }
+                try await store.performUncontended(steps, on: info.headerObject, name)
             }
-            try await images.renewIfDue(lease, name)
+            try await lease.renewIfDue()
             try await renameInDirectory(other, of: info.id, instead: name)
             try await clearRenameMark(other, of: info.id)
-            if reserved == nil { try await images.removeName(name, of: info.id) }
-            let former = FormerName(pool: images.pool.id, namespace: images.pool.namespace, name: other)
-            try await images.release(lease, name, after: [.removeOmap(keys: [former.key])])
-        } catch {
-            try? await images.release(lease, name)
-            throw error
+            if reserved == nil { try await FormerNames(store).removeName(name, of: info.id) }
+            let former = FormerName(pool: store.pool.id, namespace: store.pool.namespace, name: other)
+            try await lease.end(after: [.removeOmap(keys: [former.key])])
         }
     }
 
     /// Cleans up after an interrupted rename that had already been committed. Returns false, and changes nothing,
     /// unless the image has been renamed to `other`.
     private func finishRenameIfCommitted(_ name: Name, to other: Name) async throws(RBDError) -> Bool {
-        guard let left = try await images.storedClaim(name), let found = try await images.claim(other),
+        guard let left = try await store.storedClaim(name), let found = try await store.claim(other),
             left.id == found.id
         else {
             return false
         }
         try await clearRenameMark(other, of: left.id)
-        if try await images.image(formerlyCalled: name) == nil { try await images.removeName(name, of: left.id) }
+        if try await FormerNames(store).image(formerlyCalled: name) == nil {
+            try await FormerNames(store).removeName(name, of: left.id)
+        }
         return true
     }
 
     private func requireNoTrashMark(_ info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
         let steps: [ObjectOperation] = [lease.guardStep, .compareOmap(key: ImageNaming.trashed, expected: nil)]
-        guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), info.name) else {
-            throw .contended(images.displayName(info.name))
-        }
+        try await store.performUncontended(steps, on: info.headerObject, info.name)
     }
 
     // MARK: Names
@@ -88,9 +81,7 @@ struct ImageNames: Sendable {
             .compareOmap(key: ImageNaming.creating, expected: nil),
             .setOmap(entries: [KeyValue(ImageNaming.renaming, Bytes("1"))]),
         ]
-        guard try await images.performGuarded(steps, on: ImageNaming.idObject(name), name) else {
-            throw .contended(images.displayName(name))
-        }
+        try await store.performUncontended(steps, on: ImageNaming.idObject(name), name)
     }
 
     /// Reserves a name that the image is about to get. Throws EEXIST when it belongs to another image.
@@ -102,25 +93,25 @@ struct ImageNames: Sendable {
             ]),
         ]
         for _ in 0..<ImageLimits.attempts {
-            if try await images.performGuarded(steps, on: ImageNaming.idObject(name), name, failing: Errno.exists) {
+            if try await store.performGuarded(steps, on: ImageNaming.idObject(name), name, failing: Errno.exists) {
                 return
             }
-            guard let claim = try await images.storedClaim(name) else { continue }
+            guard let claim = try await store.storedClaim(name) else { continue }
             // An interrupted run of the same command has left this entry.
             if claim.id == id { return }
-            guard claim.isRenaming, try await images.name(of: claim.id) != name else {
-                throw .exists(images.displayName(name))
+            guard claim.isRenaming, try await store.name(of: claim.id) != name else {
+                throw .exists(store.displayName(name))
             }
             // The image gets back the name that it had before it was moved.
-            if let former = try await images.image(formerlyCalled: name), former.info.id == id,
-                former.images.poolID == images.poolID
+            if let former = try await FormerNames(store).image(formerlyCalled: name), former.info.id == id,
+                former.store.poolID == store.poolID
             {
-                try await images.removeName(name, of: claim.id)
+                try await FormerNames(store).removeName(name, of: claim.id)
                 continue
             }
-            try await images.clearStaleName(name)
+            try await FormerNames(store).clearStaleName(name)
         }
-        throw .contended(images.displayName(name))
+        throw .contended(store.displayName(name))
     }
 
     /// Renames the image in the directory from `old`, which is nil if it had no name there. The new name is valid from
@@ -136,12 +127,12 @@ struct ImageNames: Sendable {
                 KeyValue(ImageNaming.nameKey(name), ImageNaming.string(id)),
                 KeyValue(ImageNaming.idKey(id), ImageNaming.string(name)),
             ]))
-        guard try await changeDirectory(steps, name) else { throw .contended(images.displayName(name)) }
+        guard try await changeDirectory(steps, name) else { throw .contended(store.displayName(name)) }
     }
 
     /// Clears the rename mark from the image's current name.
     func clearRenameMark(_ name: Name, of id: String) async throws(RBDError) {
-        _ = try await images.performGuarded(
+        _ = try await store.performGuarded(
             [.compareOmap(key: ImageNaming.claimedID, expected: Bytes(id)), .removeOmap(keys: [ImageNaming.renaming])],
             on: ImageNaming.idObject(name), name)
     }
@@ -149,10 +140,10 @@ struct ImageNames: Sendable {
     /// If the image was renamed since the lookup by `name`, removes `mark` from its header and throws. While the header
     /// has the mark, the image cannot be renamed.
     func requireSameName(_ id: String, _ name: Name, _ mark: Bytes) async throws(RBDError) {
-        guard let found = try await images.name(of: id), found != name else { return }
-        _ = try await images.performGuarded(
+        guard let found = try await store.name(of: id), found != name else { return }
+        _ = try await store.performGuarded(
             [.assertExists, .removeOmap(keys: [mark])], on: ImageNaming.header(id), name)
-        throw .contended(images.displayName(name))
+        throw .contended(store.displayName(name))
     }
 
     /// Removes the name's entry only if it still belongs to this id, because a new image may have the name already.
@@ -162,13 +153,13 @@ struct ImageNames: Sendable {
             .compareOmap(key: ImageNaming.nameKey(name), expected: ImageNaming.string(id)),
             .removeOmap(keys: [ImageNaming.nameKey(name), ImageNaming.idKey(id)]),
         ]
-        if try await images.performGuarded(both, on: ImageNaming.directory, name) { return true }
+        if try await store.performGuarded(both, on: ImageNaming.directory, name) { return true }
         // An image that was renamed in the meantime keeps its new name.
         let own: [ObjectOperation] = [
             .compareOmap(key: ImageNaming.idKey(id), expected: ImageNaming.string(name)),
             .removeOmap(keys: [ImageNaming.idKey(id)]),
         ]
-        _ = try await images.performGuarded(own, on: ImageNaming.directory, name)
+        _ = try await store.performGuarded(own, on: ImageNaming.directory, name)
         return false
     }
 
@@ -179,18 +170,17 @@ struct ImageNames: Sendable {
     /// its work is not disturbed.
     func readDirectoryID(_ name: Name) async throws(RBDError) -> String? {
         do {
-            let outputs = try await images.pool.perform(
+            let outputs = try await store.pool.perform(
                 [.getOmap(keys: [ImageNaming.nameKey(name)])], on: ImageNaming.directory)
-            var reader = ByteReader(outputs.first ?? .empty)
-            let entries = try reader.readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }
+            let entries = try [KeyValue](decoding: outputs.first ?? .empty, atMost: 1)
             guard var value = entries.first.map({ ByteReader($0.value) }) else { return nil }
             return try value.readString(atMost: 64)
         } catch let error as RADOSError {
             if error.errno == Errno.noEntry, error.isAnswer { return nil }
-            throw RBDError(error, images.displayName(name))
+            throw RBDError(error, store.displayName(name))
         } catch {
             throw RBDError(
-                errno: Errno.inputOutput, "the directory of pool '\(images.pool.name)' cannot be read: \(error)")
+                errno: Errno.inputOutput, "the directory of pool '\(store.pool.name)' cannot be read: \(error)")
         }
     }
 
@@ -200,14 +190,14 @@ struct ImageNames: Sendable {
         let guards: [ObjectOperation] = [
             .create(exclusive: false), .compareOmap(key: ImageNaming.closed, expected: nil),
         ]
-        if try await images.performGuarded(guards + steps, on: ImageNaming.directory, name) { return true }
-        let closed = try await images.entries(of: ImageNaming.directory, prefix: ImageNaming.closed, "the directory") {
+        if try await store.performGuarded(guards + steps, on: ImageNaming.directory, name) { return true }
+        let closed = try await store.entries(of: ImageNaming.directory, prefix: ImageNaming.closed, "the directory") {
             entry throws(WireError) in entry.key
         }
         guard closed.isEmpty else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "image '\(images.displayName(name))': its namespace was removed, or is being removed")
+                "image '\(store.displayName(name))': its namespace was removed, or is being removed")
         }
         return false
     }

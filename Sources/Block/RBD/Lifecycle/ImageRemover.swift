@@ -7,10 +7,11 @@ import Wire
 ///
 /// Each object is removed before the one that refers to it: data, header, name. So a repeated command finds whatever a
 /// crash has left.
-struct ImageRemover: Sendable {
-    private let images: Images
+package struct ImageRemover: Sendable {
+    private let store: ImageStore
+    private var clients: ImageClients { ImageClients(store) }
 
-    init(_ images: Images) { self.images = images }
+    package init(_ store: ImageStore) { self.store = store }
 
     /// Removes an image and all its data, with the snapshots that schedules have taken.
     ///
@@ -23,19 +24,19 @@ struct ImageRemover: Sendable {
     ///
     /// A crash leaves an image that cannot be opened. The repeated command goes through the same steps, and skips what
     /// is already done.
-    func remove(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
+    package func remove(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
         try ImageSpec.checkName(name)
-        let listed = try await ImageNames(images).readDirectoryID(name)
-        guard let claim = try await images.claim(name) else {
-            if let listed, try await ImageNames(images).removeFromDirectory(name, listed) { return }
-            throw .notFound(images.displayName(name))
+        let listed = try await ImageNames(store).readDirectoryID(name)
+        guard let claim = try await store.claim(name) else {
+            if let listed, try await ImageNames(store).removeFromDirectory(name, listed) { return }
+            throw .notFound(store.displayName(name))
         }
         func requireDetached() async throws(RBDError) {
-            guard let header = try await images.header(of: claim.id, name) else { return }
-            try AttachmentRegistry(images).requireDetached(header, name)
+            guard let header = try await store.header(of: claim.id, name) else { return }
+            try AttachmentRegistry(store).requireDetached(header, name)
         }
-        if let header = try await images.header(of: claim.id, name), !header.isBeingRemoved {
-            try AttachmentRegistry(images).requireDetached(header, name)
+        if let header = try await store.header(of: claim.id, name), !header.isBeingRemoved {
+            try AttachmentRegistry(store).requireDetached(header, name)
         }
         // An attachment may be added until the header has the mark.
         try await removeContent(of: claim, name, progress, confirm: requireDetached)
@@ -46,17 +47,17 @@ struct ImageRemover: Sendable {
     /// Steps 1 to 3. `confirm` runs after step 1. If it throws, the image is left as it was.
     /// `mayProbe` allows `removeDataByProbing`.
     func removeContent(
-        of claim: Images.NameClaim, _ name: Name, _ progress: Progress?, mayProbe: Bool = false,
+        of claim: ImageStore.NameClaim, _ name: Name, _ progress: Progress?, mayProbe: Bool = false,
         confirm: () async throws(RBDError) -> Void = {}
     ) async throws(RBDError) {
-        if let header = try await images.header(of: claim.id, name) {
+        if let header = try await store.header(of: claim.id, name) {
             let info = ImageInfo(name: name, id: claim.id, header: header)
             let operation: ImagePolicy.Operation =
                 claim.isCreating ? .removeIncomplete : header.isBeingRemoved ? .resumeRemoval : .remove
-            try await images.require(operation, on: images.leaveGroupIfRemoved(info))
+            try await store.require(operation, on: ImageGroups(store).leaveGroupIfRemoved(info))
             // The snapshots of an incomplete image were never visible.
             if !claim.isCreating { try await requireNoSnapshots(of: info, exceptScheduled: true) }
-            if !claim.isCreating { try await images.refreshClients(of: info) }
+            if !claim.isCreating { try await clients.refreshClients(of: info) }
             try await markAsRemoving(claim.id, name, ImageNaming.number(header.snapshotSequence))
             do throws(RBDError) {
                 // A snapshot may have been cloned or protected before the mark.
@@ -67,19 +68,19 @@ struct ImageRemover: Sendable {
             } catch {
                 let unmark: [ObjectOperation] = [.assertExists, .removeOmap(keys: [ImageNaming.removing])]
                 if [Errno.busy, Errno.notEmpty].contains(error.errno) {
-                    _ = try await images.performGuarded(unmark, on: ImageNaming.header(claim.id), name)
+                    _ = try await store.performGuarded(unmark, on: ImageNaming.header(claim.id), name)
                 }
                 throw error
             }
-            if !claim.isCreating { try await ImageNames(images).requireSameName(claim.id, name, ImageNaming.removing) }
+            if !claim.isCreating { try await ImageNames(store).requireSameName(claim.id, name, ImageNaming.removing) }
             if claim.isCreating {
-                try await images.releaseSnapshotIDs(header.snapshots, of: header, name)
+                try await store.releaseSnapshotIDs(header.snapshots, of: header, name)
             } else if !header.snapshots.isEmpty {
-                try await ScheduledSnapshots(images).removeScheduledSnapshots(ofID: claim.id, name)
+                try await ScheduledSnapshots(store).removeScheduledSnapshots(ofID: claim.id, name)
             }
             let isDataRemoved = mayProbe ? try await removeDataByProbing(of: info) : false
-            if !isDataRemoved { try await images.removeData(of: header, name, progress) }
-            try await images.clearFormerNames(of: claim.id, name)
+            if !isDataRemoved { try await DataObjects(store).removeData(of: header, name, progress) }
+            try await FormerNames(store).clearFormerNames(of: claim.id, name)
             try await removeHeader(claim.id, name)
         }
     }
@@ -89,10 +90,10 @@ struct ImageRemover: Sendable {
     private func removeDataByProbing(of info: ImageInfo) async throws(RBDError) -> Bool {
         let (header, name) = (info.header, info.name)
         guard !header.isShrinking, header.rollingBack == nil,
-            let data = try? await images.usingDataPool(header, name)
+            let data = try? await store.usingDataPool(header, name)
         else { return false }
-        if header.objectCount > Images.listingThreshold,
-            try await data.isListingWorthwhile(header.objectCount, header.objectPrefix + ".", name)
+        if header.objectCount > DataObjects.listingThreshold,
+            try await DataObjects(data).isListingWorthwhile(header.objectCount, header.objectPrefix + ".", name)
         {
             return false
         }
@@ -104,9 +105,9 @@ struct ImageRemover: Sendable {
     }
 
     /// Step 4: removes the directory entries and `rbd_id.NAME`.
-    private func removeNames(of claim: Images.NameClaim, _ name: Name) async throws(RBDError) {
-        _ = try await ImageNames(images).removeFromDirectory(name, claim.id)
-        _ = try await images.performGuarded(
+    private func removeNames(of claim: ImageStore.NameClaim, _ name: Name) async throws(RBDError) {
+        _ = try await ImageNames(store).removeFromDirectory(name, claim.id)
+        _ = try await store.performGuarded(
             [.compareOmap(key: ImageNaming.claimedID, expected: Bytes(claim.id)), .remove],
             on: ImageNaming.idObject(name), name)
     }
@@ -120,44 +121,44 @@ struct ImageRemover: Sendable {
         ]
         for _ in 0..<ImageLimits.attempts {
             do {
-                try await images.pool.perform(steps, on: ImageNaming.header(id))
+                try await store.pool.perform(steps, on: ImageNaming.header(id))
                 return
             } catch {
                 // Another removal is further ahead.
                 if error.isAnswer, error.errno == Errno.noEntry { return }
                 // The image was snapshotted in the meantime.
-                if error.isAnswer, error.errno == Errno.canceled { throw .contended(images.displayName(name)) }
-                guard error.isAnswer, error.errno == Errno.busy else { throw RBDError(error, images.displayName(name)) }
+                if error.isAnswer, error.errno == Errno.canceled { throw .contended(store.displayName(name)) }
+                guard error.isAnswer, error.errno == Errno.busy else { throw RBDError(error, store.displayName(name)) }
             }
             // The watcher may have gone in the meantime.
-            try await images.requireNoWatchers(id, name)
+            try await clients.requireNoWatchers(id, name)
         }
-        throw .contended(images.displayName(name))
+        throw .contended(store.displayName(name))
     }
 
     /// Throws ENOTEMPTY while an image has snapshots, and names the clones that need them. With `exceptScheduled`,
     /// the snapshots of schedules and services are allowed unless they have clones or protection.
     func requireNoSnapshots(of info: ImageInfo, exceptScheduled: Bool = false) async throws(RBDError) {
         guard !info.header.snapshots.isEmpty else { return }
-        try await ImageSnapshots(images).removeUnusedHiddenSnapshots(info.id, info.name)
-        try await ImageSnapshots(images).removeStaleCopySnapshots(of: info)
-        guard let header = try await images.header(of: info.id, info.name) else { return }
+        try await ImageSnapshots(store).removeUnusedHiddenSnapshots(info.id, info.name)
+        try await ImageSnapshots(store).removeStaleCopySnapshots(of: info)
+        guard let header = try await store.header(of: info.id, info.name) else { return }
         var left = header.snapshots
         if exceptScheduled {
-            let scheduled = try await ScheduledSnapshots(images).scheduledSnapshots(
+            let scheduled = try await ScheduledSnapshots(store).scheduledSnapshots(
                 of: ImageInfo(name: info.name, id: info.id, header: header))
-            let cloned = Set(try await ImageClones(images).clones(of: info.id, info.name, at: nil).children.map(\.snap))
+            let cloned = Set(try await ImageClones(store).clones(of: info.id, info.name, at: nil).children.map(\.snap))
             let free = Set(scheduled.map(\.snapshot).filter { !$0.isProtected }.map(\.id)).subtracting(cloned)
             left.removeAll { free.contains($0.id) || $0.service != nil && !cloned.contains($0.id) }
         }
         guard !left.isEmpty else { return }
         // A client that is copying the image will finish soon, so report the image as busy.
-        if left.contains(where: \.isOfCopy) { try await images.requireNoWatchers(info.id, info.name) }
-        let children = try await images.children(of: info)
+        if left.contains(where: \.isOfCopy) { try await clients.requireNoWatchers(info.id, info.name) }
+        let children = try await ImageClones(store).children(of: info)
         guard children.isEmpty else {
             throw RBDError(
                 errno: Errno.notEmpty,
-                "image '\(images.displayName(info.name))' has snapshots with clones: remove or flatten \(await ImageClones(images).describeClones(children)) first"
+                "image '\(store.displayName(info.name))' has snapshots with clones: remove or flatten \(await ImageClones(store).describeClones(children)) first"
             )
         }
         let advice =
@@ -166,32 +167,32 @@ struct ImageRemover: Sendable {
             : "'snap purge'"
         throw RBDError(
             errno: Errno.notEmpty,
-            "image '\(images.displayName(info.name))' has \(left.count) snapshots: remove them first with \(advice)")
+            "image '\(store.displayName(info.name))' has \(left.count) snapshots: remove them first with \(advice)")
     }
 
     /// Removes an image whose creation never finished. Also removes the name, if the name still refers to this image.
     func removeIncomplete(_ id: String, _ name: Name) async throws(RBDError) {
         try await removeIncompleteContent(of: id, name)
-        _ = try await ImageNames(images).removeFromDirectory(name, id)
-        _ = try await images.performGuarded(
+        _ = try await ImageNames(store).removeFromDirectory(name, id)
+        _ = try await store.performGuarded(
             [.compareOmap(key: ImageNaming.claimedID, expected: Bytes(id)), .remove], on: ImageNaming.idObject(name),
             name)
     }
 
     /// Removes the header of an image that was never complete. First removes everything that only the header refers to.
     func removeIncompleteContent(of id: String, _ name: Name) async throws(RBDError) {
-        guard let header = try await images.header(of: id, name) else { return }
-        try await images.releaseSnapshotIDs(header.snapshots, of: header, name)
-        try await images.removeData(of: header, name, nil)
+        guard let header = try await store.header(of: id, name) else { return }
+        try await store.releaseSnapshotIDs(header.snapshots, of: header, name)
+        try await DataObjects(store).removeData(of: header, name, nil)
         try await removeHeader(id, name)
     }
 
     /// Removes the header of an image that can no longer be opened. First removes the image from its parents' lists of
     /// children.
     func removeHeader(_ id: String, _ name: Name) async throws(RBDError) {
-        for parent in try await images.header(of: id, name)?.parents ?? [] {
-            try await ImageClones(images).detachFromParent(parent, id, name)
+        for parent in try await store.header(of: id, name)?.parents ?? [] {
+            try await ImageClones(store).detachFromParent(parent, id, name)
         }
-        try await images.removeObject(ImageNaming.header(id), name)
+        try await store.removeObject(ImageNaming.header(id), name)
     }
 }

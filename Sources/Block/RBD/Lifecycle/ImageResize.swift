@@ -4,16 +4,19 @@ import Storage
 import Wire
 
 /// One resize of an image, which may be in use. Data that a shrink has removed never reappears, even after a crash.
-struct ImageResize: Sendable {
-    private let images: Images
+package struct ImageResize: Sendable {
+    private let store: ImageStore
+    private var clients: ImageClients { ImageClients(store) }
     private let name: Name
     private let size: ByteCount
     private let allowShrink: Bool
     private let progress: Progress?
 
-    init(of name: Name, in images: Images, to size: ByteCount, allowShrink: Bool, progress: Progress?) {
-        (self.images, self.name, self.size, self.allowShrink, self.progress) = (
-            images, name, size, allowShrink, progress
+    package init(
+        of name: Name, in store: ImageStore, to size: ByteCount, allowShrink: Bool = false, progress: Progress? = nil
+    ) {
+        (self.store, self.name, self.size, self.allowShrink, self.progress) = (
+            store, name, size, allowShrink, progress
         )
     }
 
@@ -31,64 +34,61 @@ struct ImageResize: Sendable {
     ///
     /// Only one command at a time does this (see `ChangeLease`). Another is refused with EBUSY. A crash leaves the old
     /// size or the new one, and at most something to trim. The repeated command completes it.
-    func run() async throws(RBDError) -> ImageInfo {
+    @discardableResult
+    package func run() async throws(RBDError) -> ImageInfo {
         try SizeText.checkImageSize(size)
-        let seen = try await images.info(name)
+        let seen = try await store.info(name)
         try requireShrinkAllowed(seen)
         // Shrinking takes as long as there is data to remove, and so does finishing an interrupted shrink.
         let isQuick = size >= seen.header.size && !seen.header.isShrinking
-        let lease = try await images.takeLease(on: seen, pausing: isQuick)
-        do throws(RBDError) {
+        return try await store.withLease(on: seen, pausing: isQuick) { lease throws(RBDError) in
             let info = try await run(under: lease)
-            try await images.release(lease, name, after: [.removeOmap(keys: [ImageNaming.shrinking])])
-            try await images.requireWithVote(.write, on: info)
+            try await lease.end(after: [.removeOmap(keys: [ImageNaming.shrinking])])
+            try await store.requireWithVote(.write, on: info)
             progress?(1, 1)
             return info
-        } catch {
-            try? await images.release(lease, name)
-            throw error
         }
     }
 
     private func requireShrinkAllowed(_ info: ImageInfo) throws(RBDError) {
         guard size < info.header.size, !allowShrink else { return }
         throw .invalid(
-            "image '\(images.displayName(info.name))' has \(info.header.size) bytes, \(size) would cut data off: give --allow-shrink "
+            "image '\(store.displayName(info.name))' has \(info.header.size) bytes, \(size) would cut data off: give --allow-shrink "
                 + "if you mean it")
     }
 
     private func run(under lease: ChangeLease) async throws(RBDError) -> ImageInfo {
         // The size may have changed before the command had the lease.
-        var info = try await images.info(name)
+        var info = try await store.info(name)
         let (old, parent) = (info.header.size, info.header.parent)
-        guard info.id == lease.id else { throw .contended(images.displayName(name)) }
+        guard info.id == lease.id else { throw .contended(store.displayName(name)) }
         try requireShrinkAllowed(info)
         if size < old {
-            try await CloneFlattener(images).copyUpBeforeShrinking(to: size, of: info, lease)
+            try await CloneFlattener(store).copyUpBeforeShrinking(to: size, of: info, lease)
             try await setSize(size, isShrinking: true, &info, lease)
         }
         do throws(RBDError) {
-            let silent = try await images.notifyWriters(
-                of: info, for: lease, nil, undone: "image '\(images.displayName(name))' was not resized")
+            let silent = try await clients.notifyWriters(
+                of: info, for: lease, nil, undone: "image '\(store.displayName(name))' was not resized")
             // Growing needs no blocklisting, unless an earlier shrink died before it reached this step.
             if size <= old || info.header.isShrinking {
-                try await images.blocklistAllowingReopen(silent, of: info, for: lease)
+                try await clients.blocklistAllowingReopen(silent, of: info, for: lease)
             }
         } catch {
             if size < old {
                 info.header.parent = parent
                 try? await setSize(old, isShrinking: info.header.isShrinking, &info, lease)
-                _ = try? await images.notifyHeaderChanged(of: info)
+                _ = try? await clients.notifyHeaderChanged(of: info)
             }
             throw error
         }
         try await discardBeyondEnd(info, lease)
         if size > old {
             try await setSize(size, isShrinking: false, &info, lease)
-            _ = try await images.notifyWriters(
+            _ = try await clients.notifyWriters(
                 of: info, for: lease, nil,
                 undone:
-                    "image '\(images.displayName(name))' has \(size) bytes now, but not all of its clients have seen that"
+                    "image '\(store.displayName(name))' has \(size) bytes now, but not all of its clients have seen that"
             )
         }
         return info
@@ -107,9 +107,7 @@ struct ImageResize: Sendable {
                     ? .setOmap(entries: [KeyValue(ImageNaming.shrinking, Bytes("1"))])
                     : .removeOmap(keys: [ImageNaming.shrinking]),
             ] + (parent.map { [.setOmap(entries: [KeyValue(ImageNaming.parent, $0.encoded)])] } ?? [])
-        guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), info.name) else {
-            throw .contended(images.displayName(info.name))
-        }
+        try await store.performUncontended(steps, on: info.headerObject, info.name)
         info.header.size = size
         info.header.parent = parent
     }
@@ -119,19 +117,19 @@ struct ImageResize: Sendable {
         let (header, layout) = (info.header, info.header.layout)
         let end = header.size.rawValue
         let prefix = Array(header.objectPrefix.utf8)
-        let dataImages = try await images.usingDataPool(header, info.name)
+        let dataStore = try await store.usingDataPool(header, info.name)
         // The end is within one object, or within some objects of a stripe set.
         let first = end / layout.setSize * layout.stripeCount
         for number in first..<first + layout.stripeCount {
             let inside = layout.bytes(of: number, before: end)
             guard inside > 0, inside < layout.objectSize else { continue }
-            try await images.renewIfDue(lease, info.name)
-            try await dataImages.perform(
-                [.tryWhenFull] + (try await CloneFlattener(images).truncationSteps(info, at: inside)),
+            try await lease.renewIfDue()
+            try await dataStore.perform(
+                [.tryWhenFull] + (try await CloneFlattener(store).truncationSteps(info, at: inside)),
                 on: ImageNaming.dataObject(prefix: prefix, number: number),
                 info.name, in: SnapshotScope(context: header.context))
         }
-        try await dataImages.removeDataObjects(
+        try await DataObjects(dataStore).removeDataObjects(
             prefix: header.objectPrefix, info.name, lease, progress, context: header.context
         ) { layout.bytes(of: $0, before: end) == 0 }
     }

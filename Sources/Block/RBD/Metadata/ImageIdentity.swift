@@ -55,7 +55,7 @@ public struct ImageIdentity: Hashable, Sendable, CustomStringConvertible {
             errno: Errno.noEntry, "image \(self) does not exist, or belongs to another namespace or cluster")
         guard let spec = try await name(lastSeenAt: known, of: cluster) else { throw gone }
         guard let snapshot else { return spec }
-        let info = try await Images(pool: try await cluster.pool(spec.place)).info(spec.image)
+        let info = try await ImageStore(pool: try await cluster.pool(spec.place)).info(spec.image)
         guard let found = info.header.snapshots.first(where: { $0.id == snapshot }) else { throw gone }
         return try ImageSpec(in: spec.place, image: spec.image, snapshot: found.name)
     }
@@ -75,11 +75,11 @@ public struct ImageIdentity: Hashable, Sendable, CustomStringConvertible {
                 continue
             }
             let place = PoolSpec(pool: pool, namespace: at.namespace)
-            let images = Images(pool: try await cluster.pool(place))
-            if let name = try await images.name(of: at.id) {
+            let store = ImageStore(pool: try await cluster.pool(place))
+            if let name = try await store.name(of: at.id) {
                 return try ImageSpec(in: place, image: name)
             }
-            guard let next = try await images.newLocation(afterMigrationOf: at.id) else { return nil }
+            guard let next = try await store.newLocation(afterMigrationOf: at.id) else { return nil }
             at = next
         }
         return nil
@@ -91,9 +91,9 @@ public struct ImageIdentity: Hashable, Sendable, CustomStringConvertible {
             do {
                 let whole = try await cluster.pool(named: pool)
                 for namespace in try await [""] + Namespaces(pool: whole).list() {
-                    let images = Images(pool: try await cluster.pool(named: pool, namespace: namespace))
-                    guard let place = try await images.newLocation(afterMigrationOf: id) else { continue }
-                    if try await images.name(of: place.id) != nil { return place }
+                    let store = ImageStore(pool: try await cluster.pool(named: pool, namespace: namespace))
+                    guard let place = try await store.newLocation(afterMigrationOf: id) else { continue }
+                    if try await store.name(of: place.id) != nil { return place }
                 }
             } catch let error as RBDError where error.errno == Errno.notPermitted {
                 // The image may be in another pool that this client can read.

@@ -47,7 +47,7 @@ package enum ImageOwners {
     )? {
         guard let pool = try await cluster.map().pools[place.pool]?.name else { return nil }
         let images = Images(pool: try await cluster.pool(named: pool, namespace: place.namespace))
-        guard let header = try await images.header(of: place.id, Name(place.id)) else { return nil }
+        guard let header = try await images.store.header(of: place.id, Name(place.id)) else { return nil }
         return (try await images.location(of: place).description, header.layout)
     }
 }

@@ -10,7 +10,7 @@ extension Images {
         let named = try await identities().map { (name: $0.name, id: $0.id) }
         let trashed = try await trash().map { (name: $0.entry.name, id: $0.id) }
         return try await (named + trashed).concurrentMap { image async throws(RBDError) -> ImageInfo? in
-            try await header(of: image.id, image.name).map { ImageInfo(name: image.name, id: image.id, header: $0) }
+            try await store.info(withID: image.id, image.name)
         }.compactMap(\.self)
     }
 
@@ -19,20 +19,22 @@ extension Images {
     public func usesElsewhere() async throws(RBDError) -> [String] {
         try await listImagesIncludingTrash().concurrentMap { image async throws(RBDError) -> [String] in
             var lines: [String] = []
-            let watchers = try await liveWatchers(try await watchers(of: image), ofHeader: image.id, image.name)
-            if let move = image.header.move, move.other.pool != pool.id {
-                lines.append("'\(displayName(image.name))' is part of a migration: commit or abort it")
+            let watchers = try await ImageClients(store).liveWatchers(
+                try await watchers(of: image), ofHeader: image.id, image.name)
+            if let move = image.header.move, move.other.pool != store.pool.id {
+                lines.append("'\(store.displayName(image.name))' is part of a migration: commit or abort it")
             }
             if !watchers.isEmpty {
-                let users = await describeWatchers(watchers, ofHeader: image.id, image.name)
-                lines.append("'\(displayName(image.name))' is in use by \(users)")
+                let users = await ImageClients(store).describeWatchers(watchers, ofHeader: image.id, image.name)
+                lines.append("'\(store.displayName(image.name))' is in use by \(users)")
             }
             // Most images have no snapshots, and then no clones.
             guard !image.header.snapshots.isEmpty else { return lines }
-            let clones = try await children(of: image).filter { $0.pool != pool.id }
+            let clones = try await children(of: image).filter { $0.pool != store.pool.id }
             if !clones.isEmpty {
                 lines.append(
-                    "\(await ImageClones(self).describeClones(clones)) shows data of '\(displayName(image.name))'")
+                    "\(await ImageClones(store).describeClones(clones)) shows data of '\(store.displayName(image.name))'"
+                )
             }
             return lines
         }.flatMap(\.self)
@@ -41,7 +43,7 @@ extension Images {
     /// Lists the images of this pool and namespace whose data pool is `other`, as lines of text.
     public func images(withDataIn other: PoolID) async throws(RBDError) -> [String] {
         try await listImagesIncludingTrash().filter { $0.header.dataPool == other }.map {
-            "'\(displayName($0.name))' keeps its data there"
+            "'\(store.displayName($0.name))' keeps its data there"
         }
     }
 }

@@ -7,17 +7,13 @@ import Wire
 extension Images {
     /// The metadata of an image, in the order of keys. With `prefix`, only keys that begin with it.
     public func metadata(of name: Name, beginningWith prefix: String = "") async throws(RBDError) -> [Metadata] {
-        try await metadata(of: try await info(name), beginningWith: prefix)
-    }
-
-    package func metadata(of info: ImageInfo, beginningWith prefix: String) async throws(RBDError) -> [Metadata] {
-        try await metadata(in: ImageNaming.header(info.id), prefix, "image '\(displayName(info.name))'")
+        try await ImageMetadata(store).metadata(of: try await info(name), beginningWith: prefix)
     }
 
     /// Sets the value of a key.
     public func setMetadata(_ key: String, to value: String, of name: Name) async throws(RBDError) {
         let entry = try Self.metadataEntry(key, value)
-        try await changeHeader(of: try await info(name), [.setOmap(entries: [entry])])
+        try await store.changeHeader(of: try await info(name), [.setOmap(entries: [entry])])
     }
 
     /// Sets several metadata entries at once, for a copy of an image.
@@ -30,49 +26,30 @@ extension Images {
         let info = try await info(name)
         guard try await metadata(of: name, beginningWith: key).contains(where: { $0.key == key }) else {
             throw RBDError(
-                errno: Errno.noEntry, "image '\(displayName(name))' has no metadata '\(ImageSpec.displayName(key))'")
+                errno: Errno.noEntry,
+                "image '\(store.displayName(name))' has no metadata '\(ImageSpec.displayName(key))'")
         }
-        try await changeHeader(of: info, [.removeOmap(keys: [ImageNaming.metadataKey(key)])])
+        try await store.changeHeader(of: info, [.removeOmap(keys: [ImageNaming.metadataKey(key)])])
     }
-
-    // MARK: The pool's metadata
 
     /// The metadata of the pool, which all its namespaces share. Must be called on the pool's default namespace.
     public func poolMetadata(beginningWith prefix: String = "") async throws(RBDError) -> [Metadata] {
-        try await metadata(in: ImageNaming.poolSettings, prefix, "pool '\(pool.name)'")
+        try await ImageMetadata(store).poolMetadata(beginningWith: prefix)
     }
 
     /// Sets the value of a key of the pool.
     public func setPoolMetadata(_ key: String, to value: String) async throws(RBDError) {
         let entry = try Self.metadataEntry(key, value)
-        try await perform(
+        try await store.perform(
             [.create(exclusive: false), .setOmap(entries: [entry])], on: ImageNaming.poolSettings, "")
     }
 
     /// Removes a key of the pool with its value. Throws ENOENT when it does not have it.
     public func removePoolMetadata(_ key: String) async throws(RBDError) {
         guard try await poolMetadata(beginningWith: key).contains(where: { $0.key == key }) else {
-            throw RBDError(errno: Errno.noEntry, "pool '\(pool.name)' has no '\(ImageSpec.displayName(key))'")
+            throw RBDError(errno: Errno.noEntry, "pool '\(store.pool.name)' has no '\(ImageSpec.displayName(key))'")
         }
-        try await perform([.removeOmap(keys: [ImageNaming.metadataKey(key)])], on: ImageNaming.poolSettings, "")
-    }
-
-    // MARK: Helpers
-
-    /// Changes entries of an image's header other than size and snapshots. Throws when the image is being removed.
-    package func changeHeader(of info: ImageInfo, _ steps: [ObjectOperation]) async throws(RBDError) {
-        try await requireWithVote(.changeHeader, on: info)
-        var guards: [ObjectOperation] = [.assertExists, .compareOmap(key: ImageNaming.removing, expected: nil)]
-        if let move = info.header.move {
-            // A migration copies the header under a hold, just before the switch. A later change would be lost.
-            guards += [
-                .compareOmap(key: ImageNaming.hold, expected: nil),
-                .compareOmap(key: ImageNaming.move, expected: move.encoded),
-            ]
-        }
-        guard try await performGuarded(guards + steps, on: ImageNaming.header(info.id), info.name) else {
-            throw .contended(displayName(info.name))
-        }
+        try await store.perform([.removeOmap(keys: [ImageNaming.metadataKey(key)])], on: ImageNaming.poolSettings, "")
     }
 
     private static func metadataEntry(_ key: String, _ value: String) throws(RBDError) -> KeyValue {
@@ -83,14 +60,6 @@ extension Images {
             throw .invalid("a value of \(value.utf8.count) bytes: the limit is \(ImageLimits.metadataValueBytes)")
         }
         return KeyValue(ImageNaming.metadataKey(key), Bytes(value))
-    }
-
-    private func metadata(in object: ObjectName, _ prefix: String, _ what: String) async throws(RBDError) -> [Metadata]
-    {
-        let own = ImageNaming.metadataPrefix.count
-        return try await entries(of: object, prefix: ImageNaming.metadataKey(prefix), what) { entry throws(WireError) in
-            Metadata(key: String(entry.key[own..<entry.key.count]), value: String(entry.value))
-        }
     }
 }
 

@@ -6,7 +6,7 @@ import Wire
 /// The namespaces of a pool that images can be in. Their list is in `rbd_namespace`, in the default namespace.
 public struct Namespaces: Sendable {
     private let pool: any ObjectPool
-    private var images: Images { Images(pool: pool) }
+    private var store: ImageStore { ImageStore(pool: pool) }
 
     /// The namespaces of `pool`, which must be the pool in its default namespace.
     public init(pool: any ObjectPool) { self.pool = pool }
@@ -14,8 +14,7 @@ public struct Namespaces: Sendable {
     /// The namespace names, sorted.
     public func list() async throws(RBDError) -> [Name] {
         let prefix = ImageNaming.nameKey("")
-        return try await images.entries(of: ImageNaming.namespaces, prefix: prefix, "the namespaces of '\(pool.name)'")
-        {
+        return try await store.entries(of: ImageNaming.namespaces, prefix: prefix, "the namespaces of '\(pool.name)'") {
             entry throws(WireError) in Name(String(entry.key[prefix.count..<entry.key.count]))
         }
     }
@@ -33,14 +32,11 @@ public struct Namespaces: Sendable {
     /// Makes a namespace. `inside` is the pool in this namespace. Throws EEXIST when there is one with this name.
     public func create(_ name: Name, inside: any ObjectPool) async throws(RBDError) {
         // A removal has left this mark. Ceph's clients look for the directory to see whether there is such a namespace.
-        try await Images(pool: inside).perform(
+        try await ImageStore(pool: inside).perform(
             [.create(exclusive: false), .removeOmap(keys: [ImageNaming.closed])], on: ImageNaming.directory, "")
         let key = ImageNaming.nameKey(name)
-        let steps: [ObjectOperation] = [
-            .create(exclusive: false), .compareOmap(key: key, expected: nil),
-            .setOmap(entries: [KeyValue(key, .empty)]),
-        ]
-        guard try await images.performGuarded(steps, on: ImageNaming.namespaces, name) else {
+        let steps: [ObjectOperation] = .swap(key, from: nil, to: .empty, after: [.create(exclusive: false)])
+        guard try await store.performGuarded(steps, on: ImageNaming.namespaces, name) else {
             throw RBDError(
                 errno: Errno.exists, "namespace '\(pool.name)/\(ImageSpec.displayName(name))' already exists")
         }
@@ -53,11 +49,11 @@ public struct Namespaces: Sendable {
     /// is interrupted, the repeated command completes it, or `create` undoes it.
     public func remove(_ name: Name, inside: any ObjectPool) async throws(RBDError) {
         try await require(name)
-        let inner = Images(pool: inside)
+        let inner = ImageStore(pool: inside)
         try await inner.perform(
             [.create(exclusive: false), .setOmap(entries: [KeyValue(ImageNaming.closed, Bytes("1"))])],
             on: ImageNaming.directory, "")
-        let (images, trash) = (try await inner.list().count, try await inner.trash().count)
+        let (images, trash) = (try await inner.list().count, try await ImageTrash(inner).listEntries().count)
         guard images == 0, trash == 0 else {
             _ = try await inner.performGuarded(
                 [.removeOmap(keys: [ImageNaming.closed])], on: ImageNaming.directory, "")
@@ -69,7 +65,7 @@ public struct Namespaces: Sendable {
         for object in [ImageNaming.trash, ImageNaming.schedules, ImageNaming.poolSettings, ImageGroups.directory] {
             try await inner.removeObject(object, "")
         }
-        _ = try await self.images.performGuarded(
+        _ = try await store.performGuarded(
             [.assertExists, .removeOmap(keys: [ImageNaming.nameKey(name)])], on: ImageNaming.namespaces, name)
     }
 }

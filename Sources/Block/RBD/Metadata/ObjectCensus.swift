@@ -16,7 +16,7 @@ public struct ObjectCensus: Sendable {
     private var cost: UInt64 = 0
 
     fileprivate mutating func recordListingPage(_ names: [ObjectName]) {
-        cost += 1 + UInt64(names.count) * Images.listingCost / UInt64(OperationLimits.listing)
+        cost += 1 + UInt64(names.count) * DataObjects.listingCost / UInt64(OperationLimits.listing)
         for name in names {
             guard name.bytes.count > 17 else { continue }
             let prefix = Array(name.bytes.dropLast(17))
@@ -34,27 +34,26 @@ public struct ObjectCensus: Sendable {
     fileprivate func objectNumbers(of header: ImageHeader) -> [UInt64] { numbers[header.objectPrefix] ?? [] }
 }
 
-extension Images {
+extension DataObjects {
     /// Lists the objects of these images, if that is cheaper than querying each possible object.
-    public func census(of infos: [ImageInfo]) async throws(RBDError) -> ObjectCensus {
+    package func census(of infos: [ImageInfo]) async throws(RBDError) -> ObjectCensus {
         var census = ObjectCensus()
-        census.hasAllVersions = await pool.level.supports(.snapshotListings)
+        census.hasAllVersions = await store.pool.level.supports(.snapshotListings)
         for (dataPool, infos) in Dictionary(grouping: infos, by: \.header.dataPool) {
-            let images = try await usingDataPool(infos[0].header, infos[0].name)
+            let data = DataObjects(try await store.usingDataPool(infos[0].header, infos[0].name))
             let queries = infos.reduce(UInt64(0)) { sum, info in
                 let (sum, isTooLarge) = sum.addingReportingOverflow(maxObjectCount(of: info))
                 return isTooLarge ? .max : sum
             }
-            guard try await images.isListingWorthwhile(queries, ImageNaming.dataMark, infos[0].name) else { continue }
+            guard try await data.isListingWorthwhile(queries, ImageNaming.dataMark, infos[0].name) else { continue }
             let snap = census.hasAllVersions ? SnapID.none : .head
-            census.add(try await images.census(infos[0].name, at: snap), of: dataPool)
+            census.add(try await data.census(infos[0].name, at: snap), of: dataPool)
         }
         return census
     }
 
     private func census(_ name: Name, at snap: SnapID) async throws(RBDError) -> [ObjectCensus] {
-        let parts: [ClosedRange<UInt32>]
-        do { parts = try await pool.parts() } catch { throw RBDError(error, displayName(name)) }
+        let parts = try await parts(name)
         return try await parts.concurrentMap { part async throws(RBDError) -> ObjectCensus in
             var census = ObjectCensus()
             try await forEachListing(prefix: ImageNaming.dataMark, in: part, name, at: snap) {
@@ -75,8 +74,8 @@ extension Images {
         if !older.isEmpty, !census.hasAllVersions {
             let possible = maxObjectCount(of: info)
             guard UInt64(older.count) * cost < possible else { return possible > 0 ? [0..<possible] : [] }
-            let images = try await usingDataPool(info.header, info.name)
-            for snap in older { numbers += try await images.listObjectNumbers(of: info, at: snap) }
+            let data = DataObjects(try await store.usingDataPool(info.header, info.name))
+            for snap in older { numbers += try await data.listObjectNumbers(of: info, at: snap) }
         }
         return Self.contiguousRanges(of: numbers, below: maxObjectCount(of: info))
     }

@@ -49,9 +49,9 @@ final class SplitDataPool: ObjectPool {
     }
 }
 
-extension Images {
-    /// These images, with access to the data pool that `header` names. Throws ENOENT if that pool no longer exists.
-    func usingDataPool(_ header: ImageHeader, _ name: Name) async throws(RBDError) -> Images {
+extension ImageStore {
+    /// This store, with access to the data pool that `header` names. Throws ENOENT if that pool no longer exists.
+    func usingDataPool(_ header: ImageHeader, _ name: Name) async throws(RBDError) -> ImageStore {
         let headerPool = (pool as? SplitDataPool)?.headerPool ?? pool
         guard let id = header.dataPool else { return with(headerPool) }
         do {
@@ -62,23 +62,17 @@ extension Images {
         }
     }
 
-    /// Removes all data of an image. If its pool does not exist any more, the data is gone already.
-    func removeData(of header: ImageHeader, _ name: Name, _ progress: Progress?) async throws(RBDError) {
-        guard let images = try await usingDataPoolIfItExists(header, name) else { return }
-        try await images.removeDataObjects(prefix: header.objectPrefix, name, nil, progress)
-    }
-
     /// Asks the monitors to remove snapshots of an image. If its data pool no longer exists, they are gone already.
     func releaseSnapshotIDs(_ snapshots: [ImageSnapshot], of header: ImageHeader, _ name: Name) async throws(RBDError) {
-        guard !snapshots.isEmpty, let images = try await usingDataPoolIfItExists(header, name) else { return }
+        guard !snapshots.isEmpty, let data = try await usingDataPoolIfItExists(header, name) else { return }
         for snapshot in snapshots {
-            do { try await images.pool.removeSnapshot(snapshot.id) } catch {
-                throw RBDError(error, "\(displayName(name))@\(ImageSpec.displayName(snapshot.name))")
+            do { try await data.pool.removeSnapshot(snapshot.id) } catch {
+                throw RBDError(error, displayName(name, at: snapshot.name))
             }
         }
     }
 
-    private func usingDataPoolIfItExists(_ header: ImageHeader, _ name: Name) async throws(RBDError) -> Images? {
+    func usingDataPoolIfItExists(_ header: ImageHeader, _ name: Name) async throws(RBDError) -> ImageStore? {
         do throws(RBDError) { return try await usingDataPool(header, name) } catch {
             guard error.errno == Errno.noEntry else { throw error }
             return nil

@@ -6,11 +6,11 @@ import Wire
 extension ImageMover {
     /// Moves images of a connected cluster from or to this pool.
     public init(in pool: RADOSPool) {
-        self.init(migrating: Images(pool: pool)) { old, new, from, to async throws(RBDError) -> UInt64 in
+        self.init(migrating: ImageStore(pool: pool)) { old, new, from, to async throws(RBDError) -> UInt64 in
             let copied = Mutex<UInt64>(0)
             do {
-                let source = try await pool.sibling(old.images.pool.id, namespace: old.images.pool.namespace)
-                let target = try await pool.sibling(new.images.pool.id, namespace: new.images.pool.namespace)
+                let source = try await pool.sibling(old.store.pool.id, namespace: old.store.pool.namespace)
+                let target = try await pool.sibling(new.store.pool.id, namespace: new.store.pool.namespace)
                 let importer = DiffImporter(new.info.name, in: target, as: .migration, isNew: false)
                 importer.pin(new.info)
                 do {

@@ -21,8 +21,8 @@ public struct ImageMover: Sendable {
     /// The source and the target of a migration. Either image can be missing, because it was removed or is not created
     /// yet.
     struct MigrationPair: Sendable {
-        var old: (images: Images, info: ImageInfo)?
-        var new: (images: Images, info: ImageInfo)?
+        var old: Side?
+        var new: Side?
     }
 
     /// Copies the old image's changes between `from` and `to` to the new image, and creates the snapshot `to` there.
@@ -33,27 +33,30 @@ public struct ImageMover: Sendable {
             _ to: ImageSnapshot
         ) async throws(RBDError) -> UInt64
 
-    private let images: Images
-    private let copy: Copy
+    package typealias Side = (store: ImageStore, info: ImageInfo)
+    /// Like `Copy`. It must use the stores that it is given, or pass their actor on.
+    package typealias SideCopy = @Sendable (Side, Side, ImageSnapshot?, ImageSnapshot) async throws(RBDError) -> UInt64
+
+    private let store: ImageStore
+    private let copy: SideCopy
 
     /// Moves images from or to the pool and namespace of `images`.
     public init(_ images: Images, copy: @escaping Copy) {
-        self.init(migrating: images) { old, new, from, to async throws(RBDError) in
+        self.init(migrating: images.store) { old, new, from, to async throws(RBDError) in
             try await LibraryCallback.run(as: .migration) { () async throws(RBDError) in
-                try await copy(old, new, from, to)
+                try await copy((Images(old.store), old.info), (Images(new.store), new.info), from, to)
             }
         }
     }
 
-    /// `copy` must use the images that it is given, or pass their actor on.
-    package init(migrating images: Images, copy: @escaping Copy) {
-        (self.images, self.copy) = (images.acting(as: .migration), copy)
+    package init(migrating store: ImageStore, copy: @escaping SideCopy) {
+        (self.store, self.copy) = (store.acting(as: .migration), copy)
     }
 
     /// The two images, by the name of either. Throws EINVAL when the image is not being migrated.
     private func findMigrationPair(_ name: Name) async throws(RBDError) -> MigrationPair {
         let info: ImageInfo
-        do { info = try await images.info(name) } catch {
+        do { info = try await store.info(name) } catch {
             guard error.errno == Errno.noEntry, let migrated = try await findReplacementImage(to: name) else {
                 throw error
             }
@@ -61,18 +64,18 @@ public struct ImageMover: Sendable {
         }
         guard let move = info.header.move else {
             throw .invalid(
-                "image '\(images.displayName(name))' is not being moved: begin with 'rbd migration prepare', which names the new image"
+                "image '\(store.displayName(name))' is not being moved: begin with 'rbd migration prepare', which names the new image"
             )
         }
-        let other = try await images.image(at: move.other)
+        let other = try await store.image(at: move.other)
         return move.isOld
-            ? MigrationPair(old: (images, info), new: other) : MigrationPair(old: other, new: (images, info))
+            ? MigrationPair(old: (store, info), new: other) : MigrationPair(old: other, new: (store, info))
     }
 
     /// Finds the migration target that will take over this name, when the source image has already been removed.
     private func findReplacementImage(to name: Name) async throws(RBDError) -> ImageInfo? {
-        for other in try await images.list() where other.utf8.starts(with: ImageSnapshot.migrationPrefix.utf8) {
-            if let info = try? await images.info(other), let move = info.header.move, move.takesName,
+        for other in try await store.list() where other.utf8.starts(with: ImageSnapshot.migrationPrefix.utf8) {
+            if let info = try? await store.info(other), let move = info.header.move, move.takesName,
                 move.otherName == name
             {
                 return info
@@ -88,29 +91,24 @@ public struct ImageMover: Sendable {
     public func prepare(
         _ name: Name, to other: Name? = nil, in target: Images, options: ImageOptions
     ) async throws(RBDError) {
-        var seen = try await images.info(name)
+        var seen = try await store.info(name)
         if let move = seen.header.move {
             // If an interrupted command has left an incomplete image, that does not count.
             guard move.isOld, move.state == .prepared, try await !isFullyCreated(move.other) else {
                 throw RBDError(
                     errno: Errno.busy,
-                    "image '\(images.displayName(name))' is being moved already: see 'rbd status'")
+                    "image '\(store.displayName(name))' is being moved already: see 'rbd status'")
             }
-            try await rollBackMigration((images, seen), move.other, move.otherName)
-            seen = try await images.info(name)
+            try await rollBackMigration((store, seen), move.other, move.otherName)
+            seen = try await store.info(name)
         }
-        let lease = try await images.takeLease(on: seen)
-        do throws(RBDError) {
-            try await prepare(seen, to: other, in: target.acting(as: .migration), options, lease)
-            try await images.release(lease, name)
-        } catch {
-            try? await images.release(lease, name)
-            throw error
+        try await store.withLease(on: seen) { lease throws(RBDError) in
+            try await prepare(seen, to: other, in: target.store.acting(as: .migration), options, lease)
         }
     }
 
     private func isFullyCreated(_ location: ImagePlace) async throws(RBDError) -> Bool {
-        guard let (there, info) = try await images.image(at: location), let claim = try await there.claim(info.name)
+        guard let (there, info) = try await store.image(at: location), let claim = try await there.claim(info.name)
         else {
             return false
         }
@@ -118,29 +116,28 @@ public struct ImageMover: Sendable {
     }
 
     private func prepare(
-        _ seen: ImageInfo, to final: Name?, in target: Images, _ options: ImageOptions, _ lease: ChangeLease
+        _ seen: ImageInfo, to final: Name?, in target: ImageStore, _ options: ImageOptions, _ lease: ChangeLease
     ) async throws(RBDError) {
         // From here on, no other client changes the image's size or snapshots.
-        let info = try await images.info(seen.name)
-        guard info.id == seen.id else { throw .contended(images.displayName(seen.name)) }
-        try await images.require(.migrate, on: images.leaveGroupIfRemoved(info))
+        let info = try await store.reload(seen)
+        try await store.require(.migrate, on: ImageGroups(store).leaveGroupIfRemoved(info))
         guard !info.header.snapshots.contains(where: \.isOfGroup) else {
             throw RBDError(
                 errno: Errno.busy,
-                "image '\(images.displayName(info.name))' has snapshots of a group: remove them with 'group snap rm' first"
+                "image '\(store.displayName(info.name))' has snapshots of a group: remove them with 'group snap rm' first"
             )
         }
-        if let user = try await images.watchers(of: info).first(where: \.isOfCeph) {
+        if let user = try await store.watchers(of: info).first(where: \.isOfCeph) {
             throw RBDError(
                 errno: Errno.busy,
-                "image '\(images.displayName(info.name))' is in use by \(user.name), and Ceph's clients cannot "
+                "image '\(store.displayName(info.name))' is in use by \(user.name), and Ceph's clients cannot "
                     + "follow a migration: close it there first")
         }
-        let clones = try await ImageClones(images).clones(of: info.id, info.name, at: nil)
+        let clones = try await ImageClones(store).clones(of: info.id, info.name, at: nil)
         guard clones.children.isEmpty else {
             throw RBDError(
                 errno: Errno.busy,
-                "image '\(images.displayName(info.name))' has clones: remove or flatten \(await ImageClones(images).describeClones(clones.children)) first"
+                "image '\(store.displayName(info.name))' has clones: remove or flatten \(await ImageClones(store).describeClones(clones.children)) first"
             )
         }
         let other = final ?? Name(ImageSnapshot.migrationPrefix + info.id)
@@ -150,14 +147,14 @@ public struct ImageMover: Sendable {
             options.features = info.header.flattensDeeply ? [.exclusiveLock, .deepFlatten] : [.exclusiveLock]
         }
         // Within a pool, the data stays in the same data pool.
-        if target.pool.id == images.pool.id { options.knownDataPool = info.header.dataPool }
-        let old = ImagePlace(pool: images.pool.id, namespace: images.pool.namespace, id: info.id)
+        if target.pool.id == store.pool.id { options.knownDataPool = info.header.dataPool }
+        let old = ImagePlace(info.id, in: store)
         var made: ImagePlace?
         do throws(RBDError) {
-            _ = try await target.create(
+            _ = try await ImageCreator(target).create(
                 other, size: info.header.size, options: options, parent: nil
             ) { id throws(RBDError) in
-                let new = ImagePlace(pool: target.pool.id, namespace: target.pool.namespace, id: id)
+                let new = ImagePlace(id, in: target)
                 made = new
                 let features = try await target.header(of: id, other)?.features ?? 0
                 let entries = Self.migrationHeaderEntries(
@@ -176,15 +173,13 @@ public struct ImageMover: Sendable {
                             ImageMove(isOld: true, other: new, otherName: other, state: .prepared), info.header.features
                         )),
                 ]
-                guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), info.name) else {
-                    throw .contended(images.displayName(info.name))
-                }
+                try await store.performUncontended(steps, on: info.headerObject, info.name)
             }
             // A gateway of an earlier version does not know the feature, and does not reply.
-            _ = try await images.notifyWriters(
-                of: info, for: lease, nil, undone: "image '\(images.displayName(info.name))' is not moved")
+            _ = try await ImageClients(store).notifyWriters(
+                of: info, for: lease, nil, undone: "image '\(store.displayName(info.name))' is not moved")
         } catch {
-            if let made { try? await rollBackMigration((images, info), made, other) }
+            if let made { try? await rollBackMigration((store, info), made, other) }
             throw error
         }
     }
@@ -204,7 +199,7 @@ public struct ImageMover: Sendable {
         try await setState(.executing, of: old)
         var last = UInt64.max
         for round in 0..<ImageLimits.moveRounds {
-            try await old.images.createSnapshot(makeTemporaryName(old), of: old.info.name)
+            try await ImageSnapshots(old.store).createSnapshot(makeTemporaryName(old), of: old.info.name)
             let copied = try await copyMissingSnapshots(old, new, round == 0 ? progress : nil)
             try await removeMigrationSnapshots(old, new)
             // Stop when the difference is small, or no longer shrinks.
@@ -215,10 +210,8 @@ public struct ImageMover: Sendable {
         progress?(1, 1)
     }
 
-    private typealias Side = (images: Images, info: ImageInfo)
-
     private func makeTemporaryName(_ old: Side) -> Name {
-        Name(ImageSnapshot.migrationPrefix + ImageNaming.hexadecimal(old.images.randomID()))
+        Name(ImageSnapshot.migrationPrefix + ImageNaming.hexadecimal(old.store.randomID()))
     }
 
     /// Reads the source and the target of a migration. Throws unless the source's header has one of these states.
@@ -235,25 +228,21 @@ public struct ImageMover: Sendable {
                 case .aborting: "repeat 'rbd migration abort'"
                 default: "repeat 'rbd migration commit'"
                 }
-            throw .invalid("image '\(images.displayName(name))' is \(state.map { "\($0)" } ?? "moved"): \(advice)")
+            throw .invalid("image '\(store.displayName(name))' is \(state.map { "\($0)" } ?? "moved"): \(advice)")
         }
         return (old, new)
     }
 
     private func setState(_ state: ImageMove.State, of old: Side) async throws(RBDError) {
         // The header may have changed since it was read, within the same migration.
-        guard let now = try await old.images.header(of: old.info.id, old.info.name)?.move, now.state != .moved,
+        guard let now = try await old.store.header(of: old.info.id, old.info.name)?.move, now.state != .moved,
             now.other == old.info.header.move?.other, now.state != .aborting || state == .aborting
-        else { throw .contended(images.displayName(old.info.name)) }
+        else { throw .contended(store.displayName(old.info.name)) }
         var next = now
         next.state = state
-        let steps: [ObjectOperation] = [
-            .assertExists, .compareOmap(key: ImageNaming.move, expected: now.encoded),
-            .setOmap(entries: [KeyValue(ImageNaming.move, next.encoded)]),
-        ]
-        guard try await old.images.performGuarded(steps, on: ImageNaming.header(old.info.id), old.info.name) else {
-            throw .contended(images.displayName(old.info.name))
-        }
+        let steps: [ObjectOperation] = .swap(
+            ImageNaming.move, from: now.encoded, to: next.encoded, after: [.assertExists])
+        try await old.store.performUncontended(steps, on: old.info.headerObject, old.info.name)
     }
 
     /// Copies the snapshots that the new image does not have, each as the difference from the previous one.
@@ -271,7 +260,7 @@ public struct ImageMover: Sendable {
         let missing = snapshots.filter { $0.id > from?.id ?? .none }
         if !missing.isEmpty, new.info.header.attachments.areRequired, old.info.header.move?.state != .moved {
             // A cutover that did not complete has copied the attachments, which would bar our writes.
-            try await new.images.perform(
+            try await new.store.perform(
                 new.info.header.stepsToDropAttachments, on: new.info.headerObject, new.info.name)
         }
         for (index, to) in missing.enumerated() {
@@ -283,10 +272,10 @@ public struct ImageMover: Sendable {
     }
 
     private func reloadHeader(_ image: Side) async throws(RBDError) -> Side {
-        guard let header = try await image.images.header(of: image.info.id, image.info.name) else {
-            throw .notFound(image.images.displayName(image.info.name))
+        guard let info = try await image.store.info(withID: image.info.id, image.info.name) else {
+            throw .notFound(image.store.displayName(image.info.name))
         }
-        return (image.images, ImageInfo(name: image.info.name, id: image.info.id, header: header))
+        return (image.store, info)
     }
 
     /// Removes the snapshots that were made for copying, except for the latest one that both images have.
@@ -296,7 +285,7 @@ public struct ImageMover: Sendable {
         let last = images[0].info.header.snapshots.last { $0.isOfMove }?.name
         for image in images {
             for snapshot in image.info.header.snapshots where snapshot.isOfMove && (all || snapshot.name != last) {
-                try await ImageSnapshots(image.images).deleteSnapshot(snapshot, image.info)
+                try await ImageSnapshots(image.store).deleteSnapshot(snapshot, image.info)
             }
         }
     }
@@ -314,7 +303,7 @@ public struct ImageMover: Sendable {
         }
         let (old, new) = try await loadSourceAndTarget(name, in: [.executed])
         for _ in 0..<ImageLimits.moveRounds {
-            try await old.images.createSnapshot(makeTemporaryName(old), of: old.info.name)
+            try await ImageSnapshots(old.store).createSnapshot(makeTemporaryName(old), of: old.info.name)
             try await copyMissingSnapshots(old, new)
             try await removeMigrationSnapshots(old, new)
             guard try await attemptCutover(old, new) else { continue }
@@ -326,7 +315,7 @@ public struct ImageMover: Sendable {
         throw RBDError(
             errno: Errno.busy,
             """
-            image '\(old.images.displayName(old.info.name))' changes faster than it is copied: try again when there are \
+            image '\(old.store.displayName(old.info.name))' changes faster than it is copied: try again when there are \
             fewer writes
             """
         )
@@ -335,53 +324,57 @@ public struct ImageMover: Sendable {
     /// Copies the last changes while clients delay their requests, and switches to the new image. Returns false if the
     /// copy took too long.
     private func attemptCutover(_ old: Side, _ new: Side) async throws(RBDError) -> Bool {
-        let (images, name) = (old.images, old.info.name)
-        let seen = try await reloadHeader(old)
-        let lease = try await images.takeLease(on: seen.info)
+        let (seen, clients) = (try await reloadHeader(old), ImageClients(old.store))
+        var mayHold = false
         do throws(RBDError) {
-            let hold = KeyValue(ImageNaming.hold, lease.value)
-            _ = try await ImageSnapshots(images).addSnapshotToHeader(
-                makeTemporaryName(old), seen.info, lease, with: [.setOmap(entries: [hold])])
-            let silent = try await images.notifyWriters(
-                of: seen.info, for: lease, nil, undone: "image '\(images.displayName(name))' was not moved")
-            try await images.blocklist(silent, of: seen.info, for: lease)
-            try await copyMissingSnapshots(old, new)
-            let last = try await reloadHeader(old)
-            try await copyHeader(last, to: try await reloadHeader(new))
-            guard var move = last.info.header.move else { throw .contended(images.displayName(name)) }
-            let before = move.encoded
-            move.state = .moved
-            let steps: [ObjectOperation] = [
-                .assertExists, lease.guardStep, .compareOmap(key: ImageNaming.hold, expected: lease.value),
-                .compareOmap(key: ImageNaming.owner, expected: last.info.header.owner?.encoded),
-                .compareOmap(key: ImageNaming.attachments, expected: last.info.header.attachments.stored),
-                .compareOmap(key: ImageNaming.unformatted, expected: last.info.header.unformatted),
-                .compareOmap(key: ImageNaming.move, expected: before),
-                .setOmap(entries: [KeyValue(ImageNaming.move, move.encoded)]),
-            ]
-            let isMoved = try await images.performGuarded(
-                steps + lease.endSteps, on: ImageNaming.header(old.info.id), name)
-            if !isMoved { try await images.release(lease, name) }
-            _ = try? await images.notifyHeaderChanged(of: seen.info)
+            let isMoved = try await old.store.withLease(on: seen.info) { lease throws(RBDError) in
+                mayHold = true
+                return try await cutOver(seen, to: new, lease)
+            }
+            _ = try? await clients.notifyHeaderChanged(of: seen.info)
             return isMoved
         } catch {
-            try? await images.release(lease, name)
-            _ = try? await images.notifyHeaderChanged(of: seen.info)
+            if mayHold { _ = try? await clients.notifyHeaderChanged(of: seen.info) }
             throw error
         }
+    }
+
+    private func cutOver(_ old: Side, to new: Side, _ lease: ChangeLease) async throws(RBDError) -> Bool {
+        let (store, name) = (old.store, old.info.name)
+        let hold = KeyValue(ImageNaming.hold, lease.value)
+        _ = try await ImageSnapshots(store).addSnapshotToHeader(
+            makeTemporaryName(old), old.info, lease, with: [.setOmap(entries: [hold])])
+        let silent = try await ImageClients(store).notifyWriters(
+            of: old.info, for: lease, nil, undone: "image '\(store.displayName(name))' was not moved")
+        try await ImageClients(store).blocklist(silent, of: old.info, for: lease)
+        try await copyMissingSnapshots(old, new)
+        let last = try await reloadHeader(old)
+        try await copyHeader(last, to: try await reloadHeader(new))
+        guard var move = last.info.header.move else { throw .contended(store.displayName(name)) }
+        let before = move.encoded
+        move.state = .moved
+        let steps: [ObjectOperation] = [
+            .assertExists, lease.guardStep, .compareOmap(key: ImageNaming.hold, expected: lease.value),
+            .compareOmap(key: ImageNaming.owner, expected: last.info.header.owner?.encoded),
+            .compareOmap(key: ImageNaming.attachments, expected: last.info.header.attachments.stored),
+            .compareOmap(key: ImageNaming.unformatted, expected: last.info.header.unformatted),
+            .compareOmap(key: ImageNaming.move, expected: before),
+            .setOmap(entries: [KeyValue(ImageNaming.move, move.encoded)]),
+        ]
+        return try await lease.commit(steps)
     }
 
     /// Copies the header's other entries: metadata and settings, the owner, and who may write.
     private func copyHeader(_ old: Side, to new: Side) async throws(RBDError) {
         var entries: [KeyValue] = []
-        let header = ImageNaming.header(old.info.id)
+        let header = old.info.headerObject
         let prefixes = [
             ImageNaming.metadataPrefix, ImageNaming.displacedPrefix, FormerName.prefix, ImageNaming.devices,
-            ImageNaming.lastDevice, Images.annotationKey(Images.originsAnnotation),
+            ImageNaming.lastDevice, ImageMetadata.annotationKey(ImageMetadata.originsAnnotation),
         ]
         for prefix in prefixes {
-            entries += try await old.images.entries(
-                of: header, prefix: prefix, "image '\(old.images.displayName(old.info.name))'"
+            entries += try await old.store.entries(
+                of: header, prefix: prefix, "image '\(old.store.displayName(old.info.name))'"
             ) {
                 $0
             }
@@ -398,12 +391,12 @@ public struct ImageMover: Sendable {
             entries.append(KeyValue(ImageNaming.snapshotLimit, ImageNaming.number(limit)))
         }
         if let created = old.info.header.created { entries.append(KeyValue(ImageNaming.created, created.encoded)) }
-        let origin = old.info.header.origin ?? "\(old.images.pool.id.rawValue).\(old.info.id)"
+        let origin = old.info.header.origin ?? "\(old.store.pool.id.rawValue).\(old.info.id)"
         entries.append(KeyValue(ImageNaming.origin, ImageNaming.string(origin)))
-        let scheduled = try await old.images.entries(of: header, prefix: ImageNaming.scheduledPrefix, "its snapshots") {
+        let scheduled = try await old.store.entries(of: header, prefix: ImageNaming.scheduledPrefix, "its snapshots") {
             $0
         }
-        let unformatted = try await UnformattedMark(old.images).markedSnapshots(of: old.info)
+        let unformatted = try await UnformattedMark(old.store).markedSnapshots(of: old.info)
         for var snapshot in new.info.header.snapshots {
             guard let first = old.info.header.snapshots.first(where: { $0.name == snapshot.name }) else { continue }
             if let mark = scheduled.first(where: { $0.key == ImageNaming.scheduledKey(first.id) }) {
@@ -417,7 +410,7 @@ public struct ImageMover: Sendable {
         }
         // Entries that were copied earlier and do not exist any more.
         let end = Bytes(ImageNaming.metadataPrefix.array.dropLast() + [UInt8(ascii: "`")])
-        try await new.images.perform(
+        try await new.store.perform(
             [
                 .assertExists,
                 .removeOmap(keys: [
@@ -425,7 +418,7 @@ public struct ImageMover: Sendable {
                 ]),
                 .removeOmapRange(from: ImageNaming.displacedPrefix, to: ImageNaming.displacedEnd),
                 .removeOmapRange(from: ImageNaming.metadataPrefix, to: end), .setOmap(entries: entries),
-            ], on: ImageNaming.header(new.info.id), new.info.name)
+            ], on: new.info.headerObject, new.info.name)
     }
 
     /// Removes the old image when no client watches it any more, and then the new image's references to it.
@@ -433,39 +426,40 @@ public struct ImageMover: Sendable {
         if let old {
             var waited = 0
             while true {
-                let watchers = try await old.images.watchers(of: old.info)
+                let watchers = try await old.store.watchers(of: old.info)
                 guard let one = watchers.first else { break }
                 guard waited < ImageLimits.openersMilliseconds else {
-                    let user = await old.images.describeWatchers([one], ofHeader: old.info.id, old.info.name)
+                    let user = await ImageClients(old.store).describeWatchers(
+                        [one], ofHeader: old.info.id, old.info.name)
                     throw RBDError(
                         errno: Errno.timedOut,
-                        "image '\(new.images.displayName(new.info.name))' has replaced "
-                            + "'\(old.images.displayName(old.info.name))', but \(user) still has the old image open: stop "
+                        "image '\(new.store.displayName(new.info.name))' has replaced "
+                            + "'\(old.store.displayName(old.info.name))', but \(user) still has the old image open: stop "
                             + "it, or repeat the command")
                 }
                 if waited % ImageLimits.noticeMilliseconds == 0 {
-                    _ = try? await old.images.notifyHeaderChanged(of: old.info)
+                    _ = try? await ImageClients(old.store).notifyHeaderChanged(of: old.info)
                 }
-                await old.images.pause(.milliseconds(ImageLimits.noticePauseMilliseconds))
+                await old.store.pause(.milliseconds(ImageLimits.noticePauseMilliseconds))
                 waited += ImageLimits.noticePauseMilliseconds
             }
             try await SnapshotSchedules.transferSchedule(old, to: new)
-            try await recordLocation(of: new, as: old.info.id, in: old.images)
+            try await recordLocation(of: new, as: old.info.id, in: old.store)
         }
         var now = try await reloadHeader(new)
         if let move = now.info.header.move {
             // This is also recorded at the new location, because the pool of the old image may be removed.
             if let first = now.info.header.origin?.split(separator: ".").last {
-                try await recordLocation(of: now, as: String(first), in: now.images)
+                try await recordLocation(of: now, as: String(first), in: now.store)
             }
             try await removeImageRemains(move.other, move.otherName, of: now)
             if move.takesName, move.otherName != now.info.name {
-                try await now.images.rename(now.info.name, to: move.otherName)
+                try await ImageNames(now.store).rename(now.info.name, to: move.otherName)
                 now.info.name = move.otherName
             }
         }
         for snapshot in now.info.header.snapshots where snapshot.isOfMove {
-            try await ImageSnapshots(now.images).deleteSnapshot(snapshot, now.info)
+            try await ImageSnapshots(now.store).deleteSnapshot(snapshot, now.info)
         }
         try await clearMigrationRecord(now)
     }
@@ -473,13 +467,13 @@ public struct ImageMover: Sendable {
     /// Removes the old image. Unless the new image takes over the old name, that name stays reserved for the clients
     /// that still use it.
     private func removeImageRemains(_ old: ImagePlace, _ name: Name, of new: Side) async throws(RBDError) {
-        let isSameNamespace = old.pool == new.images.pool.id && old.namespace == new.images.pool.namespace
+        let isSameNamespace = old.pool == new.store.pool.id && old.namespace == new.store.pool.namespace
         let isTaken = isSameNamespace && (new.info.name == name || new.info.header.move?.takesName == true)
-        guard !isTaken, let there = try? await images.images(in: old.pool, old.namespace),
-            let reserved = try await new.images.reservation(of: name, for: new.info, in: there)
+        guard !isTaken, let there = try? await store.neighbour(old.pool, old.namespace),
+            let reserved = try await FormerNames(new.store).reservation(of: name, for: new.info, in: there)
         else { return try await removeImageRemains(old, name) }
-        try await new.images.perform(
-            [.assertExists, .setOmap(entries: [reserved])], on: ImageNaming.header(new.info.id), new.info.name)
+        try await new.store.perform(
+            [.assertExists, .setOmap(entries: [reserved])], on: new.info.headerObject, new.info.name)
         try await removeImageRemains(old, name)
         do throws(RBDError) { try await ImageNames(there).reserveName(name, for: old.id) } catch {
             // Another image has just got this name.
@@ -488,20 +482,20 @@ public struct ImageMover: Sendable {
     }
 
     /// Records the image's location in a directory, under the id by which clients know the image.
-    private func recordLocation(of image: Side, as id: String, in images: Images) async throws(RBDError) {
-        let location = ImagePlace(pool: image.images.pool.id, namespace: image.images.pool.namespace, id: image.info.id)
+    private func recordLocation(of image: Side, as id: String, in store: ImageStore) async throws(RBDError) {
+        let location = ImagePlace(image.info.id, in: image.store)
         let entry = KeyValue(ImageNaming.migratedKey(id), .encoding { location.encode(into: &$0) })
-        try await images.perform([.setOmap(entries: [entry])], on: ImageNaming.directory, image.info.name)
+        try await store.perform([.setOmap(entries: [entry])], on: ImageNaming.directory, image.info.name)
     }
 
     private func clearMigrationRecord(_ image: Side) async throws(RBDError) {
         let features = image.info.header.features & ~ImageFeature.migrating.rawValue
-        _ = try await image.images.performGuarded(
+        _ = try await image.store.performGuarded(
             [
                 .assertExists, .removeOmap(keys: [ImageNaming.move]),
                 .setOmap(entries: [KeyValue(ImageNaming.features, ImageNaming.number(features))]),
-            ], on: ImageNaming.header(image.info.id), image.info.name)
-        _ = try? await image.images.notifyHeaderChanged(of: image.info)
+            ], on: image.info.headerObject, image.info.name)
+        _ = try? await ImageClients(image.store).notifyHeaderChanged(of: image.info)
     }
 
     // MARK: Aborting
@@ -510,20 +504,17 @@ public struct ImageMover: Sendable {
     public func abort(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
         let pair = try await findMigrationPair(name)
         guard let old = pair.old, let state = old.info.header.move?.state, state != .moved else {
-            throw .invalid("image '\(images.displayName(name))' was moved already: repeat 'rbd migration commit'")
+            throw .invalid("image '\(store.displayName(name))' was moved already: repeat 'rbd migration commit'")
         }
-        if let new = pair.new { try await new.images.requireNoWatchers(new.info.id, new.info.name) }
+        if let new = pair.new { try await ImageClients(new.store).requireNoWatchers(new.info.id, new.info.name) }
         if let move = old.info.header.move { try await rollBackMigration(old, move.other, move.otherName) }
         progress?(1, 1)
     }
 
     /// Removes the remains of an image, and its names if they still refer to it.
     private func removeImageRemains(_ location: ImagePlace, _ name: Name) async throws(RBDError) {
-        let there: Images
-        do throws(RADOSError) { there = try await images.images(in: location.pool, location.namespace) } catch {
-            // The image was removed with its pool.
-            if error.errno == Errno.noEntry { return }
-            throw RBDError(error, name.text)
+        guard let there = try await store.neighbourIfExists(location.pool, location.namespace, for: name.text) else {
+            return
         }
         try await ImageRemover(there).removeIncomplete(location.id, name)
     }

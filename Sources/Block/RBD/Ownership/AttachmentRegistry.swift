@@ -6,35 +6,24 @@ import Wire
 /// Maintains the attachments of images: the list of those who may write. An image that requires attachments refuses the
 /// writes of all other clients. Commands such as `resize` and `rollBack` need none.
 package struct AttachmentRegistry: Sendable {
-    private let images: Images
+    private let store: ImageStore
+    private var clients: ImageClients { ImageClients(store) }
 
-    package init(_ images: Images) { self.images = images }
-
-    /// The attachments of an image, and whether it requires them.
-    func attachments(of name: Name) async throws(RBDError) -> (all: [ImageAttachment], areRequired: Bool) {
-        let attachments = try await images.leading(to: name).info.header.attachments
-        return (attachments.all, attachments.areRequired)
-    }
+    package init(_ store: ImageStore) { self.store = store }
 
     /// Sets whether only clients with an attachment may write.
     func requireAttachments(_ areRequired: Bool, of name: Name) async throws(RBDError) {
-        let seen = try await images.leading(to: name).info
+        let seen = try await store.leading(to: name).info
         guard seen.header.attachments.areRequired != areRequired else { return }
-        if let reason = await images.pool.level.refusal(of: .attachments) {
+        if let reason = await store.pool.level.refusal(of: .attachments) {
             throw RBDError(errno: Errno.notSupported, reason)
         }
-        try await images.refreshClients(of: seen)
-        let lease = try await images.takeLease(on: seen)
-        do throws(RBDError) {
-            guard let header = try await images.header(of: seen.id, name) else {
-                throw .notFound(images.displayName(name))
+        try await clients.refreshClients(of: seen)
+        try await store.withLease(on: seen) { lease throws(RBDError) in
+            guard let info = try await store.info(withID: seen.id, name) else {
+                throw .notFound(store.displayName(name))
             }
-            try await storeAttachmentRequirement(
-                areRequired, in: ImageInfo(name: name, id: seen.id, header: header), lease)
-            try await images.release(lease, name)
-        } catch {
-            try? await images.release(lease, name)
-            throw error
+            try await storeAttachmentRequirement(areRequired, in: info, lease)
         }
     }
 
@@ -45,17 +34,18 @@ package struct AttachmentRegistry: Sendable {
         guard attachments.areRequired != areRequired else { return }
         guard attachments.all.isEmpty else {
             throw RBDError(
-                errno: Errno.busy, "image '\(images.displayName(info.name))' has attachments: remove them first")
+                errno: Errno.busy, "image '\(store.displayName(info.name))' has attachments: remove them first")
         }
-        let writers = try await images.openHandles(of: info).filter(\.mayHaveWritten)
-        if let writer = try await images.liveWatchers(writers.compactMap(\.watcher), ofHeader: info.id, info.name).first
+        let writers = try await clients.openHandles(of: info).filter(\.mayHaveWritten)
+        if let writer = try await clients.liveWatchers(writers.compactMap(\.watcher), ofHeader: info.id, info.name)
+            .first
         {
-            let user = await images.describeWatchers([writer], ofHeader: info.id, info.name)
+            let user = await clients.describeWatchers([writer], ofHeader: info.id, info.name)
             throw RBDError(
                 errno: Errno.busy,
-                "image '\(images.displayName(info.name))' is in use by \(user): close it there first")
+                "image '\(store.displayName(info.name))' is in use by \(user): close it there first")
         }
-        try await SessionFence(images).evict(writers, of: info)
+        try await SessionFence(store).evict(writers, of: info)
         attachments.areRequired = areRequired
         let steps: [ObjectOperation] = [
             lease.guardStep, .compareOmap(key: ImageNaming.owner, expected: info.header.owner?.encoded),
@@ -65,9 +55,7 @@ package struct AttachmentRegistry: Sendable {
             .removeOmap(keys: [ImageNaming.unformatted]),
             .setOmap(entries: attachments.headerEntries(features: info.header.features)),
         ]
-        guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), info.name) else {
-            throw .contended(images.displayName(info.name))
-        }
+        try await store.performUncontended(steps, on: info.headerObject, info.name)
         // A client may have joined those that share the image meanwhile.
         try await stopRevokedWriters(under: nil, to: info)
     }
@@ -83,7 +71,7 @@ package struct AttachmentRegistry: Sendable {
             throw .invalid("the name of a holder has 1 to \(OwnershipLimits.maxHolderBytes) bytes: give another one")
         }
         for _ in 0..<ImageLimits.attempts {
-            let (active, info) = try await images.leading(to: name)
+            let (active, info) = try await store.leading(to: name)
             var attachments = info.header.attachments
             guard attachments.areRequired else {
                 try await requireAttachments(true, of: name)
@@ -107,10 +95,10 @@ package struct AttachmentRegistry: Sendable {
             }
             if try await !active.performGuarded(stays, on: info.headerObject, info.name) {
                 // This waits for a move to the trash, or removes an outdated mark.
-                try await active.release(active.takeLease(on: info), info.name)
+                try await active.withLease(on: info) { _ in }
             }
         }
-        throw .contended(images.displayName(name))
+        throw .contended(store.displayName(name))
     }
 
     /// Lets a holder read a snapshot, or returns the attachment that it has. The image's writers are not affected.
@@ -120,12 +108,12 @@ package struct AttachmentRegistry: Sendable {
         -> ImageAttachment
     {
         try await requireLevel(for: options)
-        if let reason = await images.pool.level.refusal(of: .attachments) {
+        if let reason = await store.pool.level.refusal(of: .attachments) {
             throw RBDError(errno: Errno.notSupported, reason)
         }
         for _ in 0..<ImageLimits.attempts {
-            let (active, info) = try await images.leading(to: name)
-            let snapshot = try active.find(snapshotName, info).id
+            let (active, info) = try await store.leading(to: name)
+            let snapshot = try ImageSnapshots(active).find(snapshotName, info).id
             guard info.header.attachableSnapshot(snapshot) != nil else {
                 throw .invalid("snapshot '\(ImageSpec.displayName(snapshotName))' is being removed: give another one")
             }
@@ -141,11 +129,11 @@ package struct AttachmentRegistry: Sendable {
             let added = attachments.add(holder, to: snapshot, options: options)
             if try await AttachmentRegistry(active).replaceAttachments(of: info, by: attachments) { return added }
         }
-        throw .contended(images.displayName(name))
+        throw .contended(store.displayName(name))
     }
 
     private func requireLevel(for options: ImageAttachment.Options) async throws(RBDError) {
-        guard options != .init(), let reason = await images.pool.level.refusal(of: .attachmentOptions) else { return }
+        guard options != .init(), let reason = await store.pool.level.refusal(of: .attachmentOptions) else { return }
         throw RBDError(errno: Errno.notSupported, reason)
     }
 
@@ -157,7 +145,7 @@ package struct AttachmentRegistry: Sendable {
         if let bound = known.options.hostID, !options.admits(host: bound) {
             throw RBDError(
                 errno: Errno.exists,
-                "attachment \(known.number) of image '\(images.displayName(info.name))' is bound to the host id \(bound): "
+                "attachment \(known.number) of image '\(store.displayName(info.name))' is bound to the host id \(bound): "
                     + "remove it first with 'rbd attachment rm', which bars that host")
         }
         var attachments = info.header.attachments
@@ -168,7 +156,7 @@ package struct AttachmentRegistry: Sendable {
             of: known.number)
         guard try await replaceAttachments(of: info, by: attachments) else { return nil }
         // Sessions that miss this see it when they renew their watches.
-        _ = try? await images.notifyHeaderChanged(of: info)
+        _ = try? await clients.notifyHeaderChanged(of: info)
         return attachments[known.number]
     }
 
@@ -176,11 +164,11 @@ package struct AttachmentRegistry: Sendable {
         guard attachments.count >= OwnershipLimits.maxAttachments else { return }
         throw RBDError(
             errno: Errno.quota,
-            "image '\(images.displayName(name))' has \(attachments.count) attachments, which is the limit: remove some")
+            "image '\(store.displayName(name))' has \(attachments.count) attachments, which is the limit: remove some")
     }
 
     private func requireReusable(_ known: ImageAttachment, isReadOnly: Bool, of name: Name) throws(RBDError) {
-        let label = "attachment \(known.number) of image '\(images.displayName(name))'"
+        let label = "attachment \(known.number) of image '\(store.displayName(name))'"
         guard !known.isBeingRemoved else {
             throw RBDError(errno: Errno.busy, "\(label) is being removed: repeat 'rbd attachment rm' first")
         }
@@ -198,7 +186,7 @@ package struct AttachmentRegistry: Sendable {
         try requireReusable(writers[0], isReadOnly: false, of: name)
         throw RBDError(
             errno: Errno.busy,
-            "'\(writers[0].holderLabel)' may write to image '\(images.displayName(name))', and exclusive-lock allows one "
+            "'\(writers[0].holderLabel)' may write to image '\(store.displayName(name))', and exclusive-lock allows one "
                 + "writer: remove attachment \(writers[0].number) first")
     }
 
@@ -212,27 +200,27 @@ package struct AttachmentRegistry: Sendable {
             .compareOmap(key: ImageNaming.move, expected: info.header.move?.encoded),
             .setOmap(entries: attachments.headerEntries(features: info.header.features)),
         ]
-        return try await images.performGuarded(more + steps, on: ImageNaming.header(info.id), info.name)
+        return try await store.performGuarded(more + steps, on: info.headerObject, info.name)
     }
 
     // MARK: Removing
 
     /// Throws EBUSY if a user is about to remove an image with attachments. Their holders may just be disconnected.
     func requireDetached(_ header: ImageHeader, _ name: Name) throws(RBDError) {
-        guard images.actor == .user, let attachment = header.attachments.all.first else { return }
+        guard store.actor == .user, let attachment = header.attachments.all.first else { return }
         throw RBDError(
             errno: Errno.busy,
-            "image '\(images.displayName(name))' is attached to '\(attachment.holderLabel)': run 'rbd attachment rm' first"
+            "image '\(store.displayName(name))' is attached to '\(attachment.holderLabel)': run 'rbd attachment rm' first"
         )
     }
 
     /// Throws EBUSY if a user is about to roll back the image of an NVMe host. A gateway cannot tell whether such a
     /// host connects for the first time, or returns with its cache.
     func requireNoNVMeHost(of info: ImageInfo) throws(RBDError) {
-        guard images.actor == .user, let host = info.header.attachments.all.first(where: \.isNVMe) else { return }
+        guard store.actor == .user, let host = info.header.attachments.all.first(where: \.isNVMe) else { return }
         throw RBDError(
             errno: Errno.busy,
-            "image '\(images.displayName(info.name))' is attached to an NVMe host, which may reconnect with its cache: "
+            "image '\(store.displayName(info.name))' is attached to an NVMe host, which may reconnect with its cache: "
                 + "remove attachment \(host.number) first, with 'rbd attachment rm'")
     }
 
@@ -241,8 +229,8 @@ package struct AttachmentRegistry: Sendable {
     /// 1. The attachment is marked, so that no client can take the image over with it.
     /// 2. Its sessions confirm that their writes have ended, or are blocklisted.
     /// 3. The attachment is removed, which makes room for another writer.
-    func removeAttachment(_ number: UInt64, of name: Name) async throws(RBDError) {
-        var seen: (images: Images, id: String)?
+    package func removeAttachment(_ number: UInt64, of name: Name) async throws(RBDError) {
+        var seen: (store: ImageStore, id: String)?
         for _ in 0..<ImageLimits.attempts {
             let (active, info) = try await find(name, lastSeen: seen)
             seen = (active, info.id)
@@ -250,7 +238,7 @@ package struct AttachmentRegistry: Sendable {
             guard number > 0, number <= attachments.lastNumber else {
                 throw RBDError(
                     errno: Errno.noEntry,
-                    "image '\(images.displayName(name))' has no attachment \(number): see 'rbd attachment ls'")
+                    "image '\(store.displayName(name))' has no attachment \(number): see 'rbd attachment ls'")
             }
             guard let attachment = attachments[number] else { return }
             guard attachment.isBeingRemoved || attachment.snapshot != nil else {
@@ -277,21 +265,23 @@ package struct AttachmentRegistry: Sendable {
                 of: info, by: attachments, and: isOwner ? release : [])
             {
                 // An NVMe host also loses the right to read.
-                if attachment.isNVMe, attachment.isReadOnly { _ = try? await active.notifyHeaderChanged(of: info) }
+                if attachment.isNVMe, attachment.isReadOnly {
+                    _ = try? await ImageClients(active).notifyHeaderChanged(of: info)
+                }
                 return
             }
         }
-        throw .contended(images.displayName(name))
+        throw .contended(store.displayName(name))
     }
 
     /// While a migration commits, the name leads to no image for a moment, but the id does.
-    private func find(_ name: Name, lastSeen seen: (images: Images, id: String)?) async throws(RBDError)
-        -> (images: Images, info: ImageInfo)
+    private func find(_ name: Name, lastSeen seen: (store: ImageStore, id: String)?) async throws(RBDError)
+        -> (store: ImageStore, info: ImageInfo)
     {
-        do { return try await images.leading(to: name) } catch {
+        do { return try await store.leading(to: name) } catch {
             guard error.errno == Errno.noEntry, let (there, id) = seen else { throw error }
             let moved = try await there.newLocation(afterMigrationOf: id)
-            let place = moved ?? ImagePlace(pool: there.pool.id, namespace: there.pool.namespace, id: id)
+            let place = moved ?? ImagePlace(id, in: there)
             guard let found = try await there.image(at: place) else { throw error }
             return found
         }
@@ -301,16 +291,16 @@ package struct AttachmentRegistry: Sendable {
     /// `attachment`, or the sessions without an attachment if it is nil.
     private func stopRevokedWriters(under attachment: UInt64?, to info: ImageInfo) async throws(RBDError) {
         var confirmed: Set<Bytes> = []
-        var left: [Images.OpenHandle] = []
+        var left: [OpenHandle] = []
         for _ in 0..<ImageLimits.fencingNotices {
-            confirmed.formUnion(try await images.notifyHeaderChanged(of: info).aware)
-            left = try await images.openHandles(of: info).filter {
+            confirmed.formUnion(try await clients.notifyHeaderChanged(of: info).aware)
+            left = try await clients.openHandles(of: info).filter {
                 $0.mayHaveWritten && $0.record.attachment == attachment && !confirmed.contains($0.key)
             }
             guard left.contains(where: { $0.watcher != nil }) else { break }
-            await images.pause(.milliseconds(ImageLimits.noticePauseMilliseconds))
+            await store.pause(.milliseconds(ImageLimits.noticePauseMilliseconds))
         }
-        try await SessionFence(images).evict(left, of: info)
+        try await SessionFence(store).evict(left, of: info)
     }
 }
 

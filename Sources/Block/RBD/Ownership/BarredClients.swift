@@ -17,9 +17,9 @@ extension Images {
     /// The clients that are barred from writing to an image. They can still read it.
     public func barred(from info: ImageInfo) async throws(RBDError) -> [BarredClients] {
         guard let owner = info.header.owner, !owner.isShared else { return [] }
-        let (prefix, now) = (ImageNaming.displacedPrefix, UInt64(now().seconds))
-        let marks = try await entries(
-            of: ImageNaming.header(info.id), prefix: prefix, "image '\(displayName(info.name))'"
+        let (prefix, now) = (ImageNaming.displacedPrefix, UInt64(store.now().seconds))
+        let marks = try await store.entries(
+            of: info.headerObject, prefix: prefix, "image '\(store.displayName(info.name))'"
         ) {
             entry throws(WireError) -> (seat: String, leftAt: UInt64) in
             var value = ByteReader(entry.value)

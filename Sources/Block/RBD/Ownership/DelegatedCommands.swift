@@ -27,7 +27,7 @@ private final class DelegatedCommands: Sendable {
             let errno = if case .ended(let errno)? = before { errno } else { await run(command, on: id, in: images) }
             let notice = ObjectOperation.notify(
                 payload: command.completion(errno: errno), timeoutMilliseconds: UInt32(ImageLimits.noticeMilliseconds))
-            _ = try? await images.pool.perform([notice], on: ImageNaming.header(id))
+            _ = try? await images.store.pool.perform([notice], on: ImageNaming.header(id))
         }
     }
 

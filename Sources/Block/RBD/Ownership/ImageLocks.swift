@@ -4,9 +4,10 @@ import Wire
 
 /// Lists, takes and breaks the locks that `rbd lock` shows: the owner's exclusive lock, and advisory locks.
 struct ImageLocks: Sendable {
-    private let images: Images
+    private let store: ImageStore
+    private var clients: ImageClients { ImageClients(store) }
 
-    init(_ images: Images) { self.images = images }
+    init(_ store: ImageStore) { self.store = store }
 
     /// The name of RBD's locks on images.
     private static let lockName: Name = "rbd_lock"
@@ -15,7 +16,7 @@ struct ImageLocks: Sendable {
 
     /// The locks of an image.
     func locks(of name: Name) async throws(RBDError) -> [ImageLock] {
-        let info = try await images.info(name)
+        let info = try await store.info(name)
         var locks: [ImageLock] = []
         if let owner = info.header.owner, info.header.hasExclusiveLock {
             locks.append(
@@ -23,37 +24,29 @@ struct ImageLocks: Sendable {
                     id: Self.lockID(of: owner), client: owner.client, address: owner.name,
                     tag: owner.isShared ? "auto" : nil))
         }
-        do {
-            let output = try await images.pool.perform(
-                [ObjectLock.information(of: Self.lockName)], on: ImageNaming.header(info.id)
-            )
-            let state = try ObjectLock.State(decoding: output.first ?? .empty)
-            for holder in state.holders {
-                locks.append(
-                    ImageLock(
-                        id: holder.cookie.text, client: holder.client, address: holder.name,
-                        tag: state.kind == .shared ? state.tag : nil))
-            }
-        } catch let error as RADOSError {
-            throw RBDError(error, images.displayName(name))
-        } catch {
-            throw RBDError(
-                errno: Errno.inputOutput, "image '\(images.displayName(name))': its locks cannot be read: \(error)")
+        let state = try await store.query(
+            [ObjectLock.information(of: Self.lockName)], on: info.headerObject, name, "its locks"
+        ) { try ObjectLock.State(decoding: $0.first ?? .empty) }
+        for holder in state.holders {
+            locks.append(
+                ImageLock(
+                    id: holder.cookie.text, client: holder.client, address: holder.name,
+                    tag: state.kind == .shared ? state.tag : nil))
         }
         return locks
     }
 
     /// Takes an advisory lock.
     func addLock(_ id: Name, sharing tag: Name?, on name: Name) async throws(RBDError) {
-        let info = try await images.info(name)
+        let info = try await store.info(name)
         if let owner = info.header.owner, info.header.hasExclusiveLock {
-            let writers = try await images.openHandles(of: info).filter {
+            let writers = try await clients.openHandles(of: info).filter {
                 $0.mayHaveWritten && (owner.isShared || $0.client == owner.client)
             }.compactMap(\.watcher)
-            if let writer = try await images.liveWatchers(writers, ofHeader: info.id, name).first {
+            if let writer = try await clients.liveWatchers(writers, ofHeader: info.id, name).first {
                 throw RBDError(
                     errno: Errno.busy,
-                    "image '\(images.displayName(name))' is being written by \(await images.describeWatchers([writer], ofHeader: info.id, name)), which has its "
+                    "image '\(store.displayName(name))' is being written by \(await clients.describeWatchers([writer], ofHeader: info.id, name)), which has its "
                         + "lock: see 'rbd lock ls'")
             }
         }
@@ -63,23 +56,23 @@ struct ImageLocks: Sendable {
             .tryWhenFull, .compareOmap(key: ImageNaming.owner, expected: info.header.owner?.encoded),
             ObjectLock.take(request),
         ]
-        do { try await images.pool.perform(steps, on: ImageNaming.header(info.id)) } catch {
+        do { try await store.pool.perform(steps, on: info.headerObject) } catch {
             // A client has just started to write.
-            if error.isAnswer, error.errno == Errno.canceled { throw .contended(images.displayName(name)) }
+            if error.isAnswer, error.errno == Errno.canceled { throw .contended(store.displayName(name)) }
             guard error.isAnswer, [Errno.busy, Errno.exists].contains(error.errno) else {
-                throw RBDError(error, images.displayName(name))
+                throw RBDError(error, store.displayName(name))
             }
             throw RBDError(
                 errno: error.errno,
-                "image '\(images.displayName(name))' is locked already\(tag == nil ? "" : ", or with another tag"): see 'rbd lock ls'"
+                "image '\(store.displayName(name))' is locked already\(tag == nil ? "" : ", or with another tag"): see 'rbd lock ls'"
             )
         }
     }
 
     /// Takes a lock away from its holder.
     func removeLock(_ id: Name, of client: UInt64, on name: Name) async throws(RBDError) {
-        let info = try await images.info(name)
-        let header = ImageNaming.header(info.id)
+        let info = try await store.info(name)
+        let header = info.headerObject
         if let owner = info.header.owner, Self.lockID(of: owner) == id.text, owner.client == client {
             let steps: [ObjectOperation] = [
                 .assertExists, .compareOmap(key: ImageNaming.owner, expected: owner.encoded),
@@ -88,23 +81,21 @@ struct ImageLocks: Sendable {
             ]
             // A Ceph client would otherwise keep writing.
             if owner.isOfCeph {
-                do { try await images.pool.blocklist(client, seconds: ImageLimits.exclusionSeconds) } catch {
-                    throw RBDError(error, images.displayName(name))
+                do { try await store.pool.blocklist(client, seconds: ImageLimits.exclusionSeconds) } catch {
+                    throw RBDError(error, store.displayName(name))
                 }
             }
-            guard try await images.performGuarded(steps, on: header, name) else {
-                throw .contended(images.displayName(name))
-            }
-            _ = try await images.notifyHeaderChanged(of: info)
+            try await store.performUncontended(steps, on: header, name)
+            _ = try await clients.notifyHeaderChanged(of: info)
             return
         }
         do {
-            try await images.pool.perform(
+            try await store.pool.perform(
                 [.tryWhenFull, ObjectLock.breakLock(Self.lockName, client: client, cookie: id)], on: header)
         } catch {
-            guard error.isAnswer, error.errno == Errno.noEntry else { throw RBDError(error, images.displayName(name)) }
+            guard error.isAnswer, error.errno == Errno.noEntry else { throw RBDError(error, store.displayName(name)) }
             throw RBDError(
-                errno: Errno.noEntry, "image '\(images.displayName(name))' has no such lock: see 'rbd lock ls'")
+                errno: Errno.noEntry, "image '\(store.displayName(name))' has no such lock: see 'rbd lock ls'")
         }
     }
 }

@@ -12,7 +12,7 @@ extension Cluster {
         async let purges: Void = forEachPoolEveryMinute("trash purges") { pool in
             for images in try await poolAndNamespaces(in: pool) {
                 for failure in try await images.purgeIfDue() {
-                    report("purging the trash of '\(images.pool.name)': \(failure)")
+                    report("purging the trash of '\(images.store.pool.name)': \(failure)")
                 }
             }
         }
@@ -38,7 +38,7 @@ extension Cluster {
         await forEachPoolEveryMinute("the search for interrupted rollbacks") { pool in
             var lines: [String] = []
             for images in try await poolAndNamespaces(in: pool) {
-                lines += try await RollbackIndex(images).interrupted()
+                lines += try await RollbackIndex(images.store).interrupted()
             }
             let pools = try await pools().map(\.name)
             found.withLock { found in
@@ -61,8 +61,8 @@ extension Cluster {
         var states: [ScheduleReport.State] = []
         for images in try await poolAndNamespaces(in: pool) {
             states += try await SnapshotSchedules(images).readProgressStates()
-            states += try await PurgeSchedules(images).storedPurgeSchedules().map {
-                $0.reportedState(.purge, of: images.poolSpecText)
+            states += try await PurgeSchedules(images.store).storedPurgeSchedules().map {
+                $0.reportedState(.purge, of: images.store.poolSpecText)
             }
         }
         // Monitors of earlier releases refuse this.

@@ -8,7 +8,7 @@ extension ImageGroups {
     /// The name of a group; nil when there is none of this id.
     package func name(ofID id: String) async throws(RBDError) -> Name? {
         let key = ImageNaming.idKey(id)
-        return try await images.entries(of: Self.directory, prefix: key, "the groups of '\(images.pool.name)'") {
+        return try await store.entries(of: Self.directory, prefix: key, "the groups of '\(store.pool.name)'") {
             entry throws(WireError) -> (Bytes, Name) in
             var value = ByteReader(entry.value)
             return (entry.key, try value.readName(atMost: ImageLimits.nameBytes))
@@ -23,20 +23,13 @@ extension ImageGroups {
         var failure: RBDError?
         var isDue = try await !snapshots(ofID: id).contains { $0.name == own && $0.isComplete }
         for member in try await members(ofID: id) where isDue {
-            isDue = try await images.header(of: member.id, name)?.takesSnapshots ?? true
+            isDue = try await store.header(of: member.id, name)?.takesSnapshots ?? true
         }
         if isDue {
-            do throws(RBDError) { try await createSnapshot(own, of: name, for: scheduledTime) } catch {
-                if error.errno == Errno.quota {
-                    // An image's snapshot limit may equal the number of snapshots that the schedule keeps. In that
-                    // case, the oldest snapshot must be pruned first.
-                    try await pruneExpiredSnapshots(ofID: id, run, beforeNext: true)
-                    do throws(RBDError) { try await createSnapshot(own, of: name, for: scheduledTime) } catch {
-                        failure = error
-                    }
-                } else if error.errno != Errno.exists {
-                    failure = error
-                }
+            failure = try await ScheduledJob.takeSnapshot { () throws(RBDError) in
+                try await createSnapshot(own, of: name, for: scheduledTime)
+            } makingRoom: { () throws(RBDError) in
+                try await pruneExpiredSnapshots(ofID: id, run, beforeNext: true)
             }
         }
         try await pruneExpiredSnapshots(ofID: id, run)
@@ -62,7 +55,7 @@ extension ImageGroups {
     func expiredSnapshots(
         ofID id: String, _ keep: Retention, at now: UInt64, beforeNext: Bool = false
     ) async throws(RBDError) -> [GroupSnapshot] {
-        let pointsInTime = try await images.entries(
+        let scheduledTimes = try await store.entries(
             of: Self.header(id), prefix: ImageNaming.scheduledPrefix, "the snapshots of a group"
         ) { entry throws(WireError) in
             var reader = ByteReader(entry.value)
@@ -71,7 +64,7 @@ extension ImageGroups {
         let made = try await snapshots(ofID: id).compactMap {
             snapshot -> (snapshot: GroupSnapshot, scheduledTime: UInt64)? in
             let key = ImageNaming.scheduledKey(snapshot.id)
-            guard let scheduledTime = pointsInTime.first(where: { $0.0 == key })?.1,
+            guard let scheduledTime = scheduledTimes.first(where: { $0.0 == key })?.1,
                 snapshot.name == ImageSnapshot.name(for: scheduledTime)
             else { return nil }
             return (snapshot, scheduledTime)
@@ -89,13 +82,15 @@ extension ImageGroups {
         let own = imageSnapshotName(snapshot, ofID: id)
         for image in snapshot.images {
             let info: ImageInfo
-            do { info = try await images.info(ofID: image) } catch {
+            do { info = try await ImageTrash(store).info(ofID: image) } catch {
                 // Skip an image that no longer exists.
                 if error.errno == Errno.noEntry { continue }
                 throw error
             }
             let made = info.header.snapshots.filter { $0.name == own }
-            if let need = try await images.needs(of: made, in: info).values.first { return need }
+            if let need = try await ScheduledSnapshots(store).reasonsToKeep(of: made, in: info).values.first {
+                return need
+            }
         }
         return nil
     }

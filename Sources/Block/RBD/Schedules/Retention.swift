@@ -87,14 +87,16 @@ public struct Retention: Hashable, Sendable, CustomStringConvertible {
 
     /// The indices of the snapshots that need not be kept, given their scheduled times in any order. A time after `now`
     /// means that one of the clocks was wrong. Such a snapshot stays, and does not displace another.
-    package func expiredIndices(_ pointsInTime: [UInt64], now: UInt64) -> [Int] {
-        let past = pointsInTime.indices.filter { pointsInTime[$0] <= now }
-        let newestFirst = past.sorted { (pointsInTime[$0], $0) > (pointsInTime[$1], $1) }
+    package func expiredIndices(_ scheduledTimes: [UInt64], now: UInt64) -> [Int] {
+        let past = scheduledTimes.indices.filter { scheduledTimes[$0] <= now }
+        let newestFirst = past.sorted { (scheduledTimes[$0], $0) > (scheduledTimes[$1], $1) }
         var kept: Set<Int> = []
         for rule in rules {
             var periods: Set<UInt64> = []
             for index in newestFirst where periods.count < rule.count {
-                if periods.insert(rule.period.periodNumber(pointsInTime[index], index)).inserted { kept.insert(index) }
+                if periods.insert(rule.period.periodNumber(scheduledTimes[index], index)).inserted {
+                    kept.insert(index)
+                }
             }
         }
         return past.filter { !kept.contains($0) }

@@ -5,31 +5,31 @@ import Wire
 
 /// Executes the due runs of stored schedules. It claims a run in the schedule's `ScheduleProgress`, and renews the
 /// claim while the run lasts.
-struct ScheduleRunner: Sendable {
-    private let images: Images
+package struct ScheduleRunner: Sendable {
+    private let store: ImageStore
 
-    init(_ images: Images) { self.images = images }
+    package init(_ store: ImageStore) { self.store = store }
 
     /// Executes a schedule's due run unless another client is doing so (`ScheduleProgress`), and returns the failures. `work`
     /// gets the run's scheduled time, and the current time as confirmed by the cluster.
-    func executeDueRun(
+    package func executeDueRun(
         _ stored: StoredSchedule, _ work: @escaping @Sendable (UInt64, Timestamp) async -> JobResult
     ) async throws(RBDError) -> [RBDError] {
-        let began = images.now()
+        let began = store.now()
         guard let scheduledTime = stored.record.due(stored.schedule, at: UInt64(began.seconds)) else { return [] }
-        do throws(RADOSError) { try await (images.pool as? any ClusterClock)?.confirm(UInt64(began.seconds)) } catch {
+        do throws(RADOSError) { try await (store.pool as? any ClusterClock)?.confirm(UInt64(began.seconds)) } catch {
             return [
                 RBDError(
-                    errno: error.errno, "no schedule of '\(images.poolSpecText)' is run here: \(error.description)")
+                    errno: error.errno, "no schedule of '\(store.poolSpecText)' is run here: \(error.description)")
             ]
         }
         let worker: UInt64
-        do { worker = try await images.pool.client() } catch {
-            throw RBDError(error, "the schedules of '\(images.pool.name)'")
+        do { worker = try await store.pool.client() } catch {
+            throw RBDError(error, "the schedules of '\(store.pool.name)'")
         }
         var stored = stored
         var record = stored.record
-        record.work(on: scheduledTime, by: worker, at: UInt64(images.now().seconds))
+        record.work(on: scheduledTime, by: worker, at: UInt64(store.now().seconds))
         guard try await compareAndSwapProgress(&stored, with: record) else { return [] }
         let result = await withTaskGroup(of: JobResult?.self) { tasks in
             tasks.addTask { await work(scheduledTime, began) }
@@ -40,7 +40,7 @@ struct ScheduleRunner: Sendable {
                     return result
                 }
                 guard !Task.isCancelled else { continue }
-                record.work(on: scheduledTime, by: worker, at: UInt64(images.now().seconds))
+                record.work(on: scheduledTime, by: worker, at: UInt64(store.now().seconds))
                 // If another client has taken over the run, both produce the same result.
                 _ = try? await compareAndSwapProgress(&stored, with: record)
                 tasks.addTask { await Self.waitForHeartbeat() }
@@ -50,8 +50,8 @@ struct ScheduleRunner: Sendable {
         // A cancelled run leaves the rest to another client.
         guard !Task.isCancelled else { return result.failures }
         record.end(
-            at: UInt64(images.now().seconds),
-            failing: result.isRepeated ? result.failures.first?.description ?? "" : nil)
+            at: UInt64(store.now().seconds),
+            failing: result.needsRetry ? result.failures.first?.description ?? "" : nil)
         _ = try await compareAndSwapProgress(&stored, with: record)
         return result.failures
     }
@@ -67,10 +67,8 @@ struct ScheduleRunner: Sendable {
         async throws(RBDError) -> Bool
     {
         let value = stored.encodedValue(with: record)
-        let steps: [ObjectOperation] = [
-            .compareOmap(key: stored.key, expected: stored.value), .setOmap(entries: [KeyValue(stored.key, value)]),
-        ]
-        guard try await images.performGuarded(steps, on: stored.object, "") else { return false }
+        let steps: [ObjectOperation] = .swap(stored.key, from: stored.value, to: value)
+        guard try await store.performGuarded(steps, on: stored.object, "") else { return false }
         stored.value = value
         return true
     }

@@ -1,3 +1,4 @@
+import Protocol
 import Wire
 
 /// The header entry for a snapshot that a schedule has taken.
@@ -34,4 +35,20 @@ struct ScheduledJob: Sendable {
     var keep: Retention
     /// False once the schedule was removed or changed. The run must then prune nothing more.
     var isCurrent: @Sendable () async -> Bool
+
+    /// Returns why `take` has failed; nil if the snapshot exists now. An image's snapshot limit may equal the number of
+    /// snapshots that the schedule keeps. In that case, `prune` must first remove the oldest one.
+    static func takeSnapshot(
+        _ take: () async throws(RBDError) -> Void, makingRoom prune: () async throws(RBDError) -> Void
+    ) async throws(RBDError) -> RBDError? {
+        do {
+            try await take()
+            return nil
+        } catch {
+            guard error.errno == Errno.quota else { return error.errno == Errno.exists ? nil : error }
+        }
+        try await prune()
+        do { try await take() } catch { return error }
+        return nil
+    }
 }

@@ -31,12 +31,14 @@ public struct SnapshotSchedule: Hashable, Sendable {
 /// most specific one applies. A pool's schedule skips images that have a schedule of their own, or through their group
 /// or namespace.
 public struct SnapshotSchedules: Sendable {
-    let images: Images
+    let store: ImageStore
 
     /// The schedules in the same pool and namespace as `images`.
-    public init(_ images: Images) { self.images = images }
+    public init(_ images: Images) { store = images.store }
 
-    private var groups: ImageGroups { ImageGroups(images, pool: images.poolID) }
+    package init(_ store: ImageStore) { self.store = store }
+
+    private var groups: ImageGroups { ImageGroups(store) }
 
     /// The subject of a schedule, identified by id so that it survives a rename.
     private enum Target: Hashable {
@@ -71,7 +73,7 @@ public struct SnapshotSchedules: Sendable {
     /// The tag that identifies the image snapshots that a schedule has taken.
     private func scheduleTag(_ target: Target) -> Bytes {
         if case .image = target { return Bytes("image") }
-        return Bytes("\(images.poolID)/\(images.namespace)")
+        return Bytes("\(store.poolID)/\(store.namespace)")
     }
 
     private struct Entry: Sendable {
@@ -106,7 +108,7 @@ public struct SnapshotSchedules: Sendable {
     }
 
     private func readEntries() async throws(RBDError) -> [Entry] {
-        try await images.entries(of: ImageNaming.schedules, prefix: .empty, "the schedules of '\(images.pool.name)'") {
+        try await store.entries(of: ImageNaming.schedules, prefix: .empty, "the schedules of '\(store.pool.name)'") {
             entry throws(WireError) in try Entry(entry)
         }
     }
@@ -120,7 +122,7 @@ public struct SnapshotSchedules: Sendable {
 
     /// All schedules, starting with the one for all images.
     public func list() async throws(RBDError) -> [SnapshotSchedule] {
-        let now = UInt64(images.now().seconds)
+        let now = UInt64(store.now().seconds)
         var found: [SnapshotSchedule] = []
         for entry in try await readEntries() {
             guard let subject = try await subject(of: entry.target) else { continue }
@@ -141,9 +143,9 @@ public struct SnapshotSchedules: Sendable {
             let name: String
             switch try await subject(of: entry.target) {
             case nil: continue
-            case .place?: name = images.poolSpecText
-            case .image(let image)?: name = "\(images.poolSpecText)/\(image)"
-            case .group(let group)?: name = "group \(images.poolSpecText)/\(group)"
+            case .place?: name = store.poolSpecText
+            case .image(let image)?: name = "\(store.poolSpecText)/\(image)"
+            case .group(let group)?: name = "group \(store.poolSpecText)/\(group)"
             }
             states.append(entry.stored.reportedState(.snapshots, of: name))
         }
@@ -156,7 +158,7 @@ public struct SnapshotSchedules: Sendable {
         case .allImages: return .place
         case .group(let id): return try await groups.name(ofID: id).map { .group($0) }
         case .image(let id):
-            do throws(RBDError) { return .image(try await images.info(ofID: id).name) } catch {
+            do throws(RBDError) { return .image(try await ImageTrash(store).info(ofID: id).name) } catch {
                 if error.errno == Errno.noEntry { return nil }
                 throw error
             }
@@ -166,7 +168,7 @@ public struct SnapshotSchedules: Sendable {
     private func resolveTarget(_ subject: SnapshotSchedule.Subject) async throws(RBDError) -> Target {
         switch subject {
         case .place: .allImages
-        case .image(let name): .image(id: try await images.info(name).id)
+        case .image(let name): .image(id: try await store.info(name).id)
         case .group(let name): .group(id: try await groups.id(of: name))
         }
     }
@@ -174,8 +176,8 @@ public struct SnapshotSchedules: Sendable {
     /// The name of a schedule's subject, for messages.
     private func displayName(_ subject: SnapshotSchedule.Subject) -> String {
         switch subject {
-        case .place: "\(images.pool.name)"
-        case .image(let name), .group(let name): images.displayName(name)
+        case .place: "\(store.pool.name)"
+        case .image(let name), .group(let name): store.displayName(name)
         }
     }
 
@@ -190,18 +192,16 @@ public struct SnapshotSchedules: Sendable {
     package func add(
         _ schedule: Schedule, keeping keep: Retention, for subject: SnapshotSchedule.Subject, replacing: Bool
     ) async throws(RBDError) {
-        if keep.keepsMonthsOrYears, let refusal = await images.pool.level.refusal(of: .longRetention) {
+        if keep.keepsMonthsOrYears, let refusal = await store.pool.level.refusal(of: .longRetention) {
             throw RBDError(errno: Errno.notSupported, refusal)
         }
         let (key, definition) = (try await resolveTarget(subject).key, Self.encodeDefinition(schedule, keep))
         let value = Bytes.encoding {
             $0.writeRaw(definition)
-            $0.writeRaw(ScheduleProgress(done: UInt64(images.now().seconds)).encoded)
+            $0.writeRaw(ScheduleProgress(done: UInt64(store.now().seconds)).encoded)
         }
-        let steps: [ObjectOperation] = [
-            .create(exclusive: false), .compareOmap(key: key, expected: nil), .setOmap(entries: [KeyValue(key, value)]),
-        ]
-        guard try await !images.performGuarded(steps, on: ImageNaming.schedules, "") else { return }
+        let steps: [ObjectOperation] = .swap(key, from: nil, to: value, after: [.create(exclusive: false)])
+        guard try await !store.performGuarded(steps, on: ImageNaming.schedules, "") else { return }
         guard let old = try await readEntries().first(where: { $0.stored.key == key }) else {
             throw .contended(displayName(subject))
         }
@@ -214,7 +214,7 @@ public struct SnapshotSchedules: Sendable {
         }
         let continued = Bytes(definition.array + old.stored.record.encoded.array)
         let entry = KeyValue(key, old.stored.schedule == schedule ? continued : value)
-        try await images.perform([.setOmap(entries: [entry])], on: ImageNaming.schedules, "")
+        try await store.perform([.setOmap(entries: [entry])], on: ImageNaming.schedules, "")
     }
 
     /// Removes a schedule, but not its snapshots. Throws ENOENT when there is none.
@@ -224,7 +224,7 @@ public struct SnapshotSchedules: Sendable {
             throw RBDError(
                 errno: Errno.noEntry, "'\(displayName(subject))' has no schedule of its own: see 'snap schedule ls'")
         }
-        try await images.perform([.removeOmap(keys: [key])], on: ImageNaming.schedules, "")
+        try await store.perform([.removeOmap(keys: [key])], on: ImageNaming.schedules, "")
     }
 
     /// How many images a schedule covers.
@@ -244,20 +244,20 @@ public struct SnapshotSchedules: Sendable {
         var needs: [SnapshotNeed] = []
         switch schedule.subject {
         case .image(let name):
-            needs = try await ScheduledSnapshots(images).reasonsToKeepExpired(
+            needs = try await ScheduledSnapshots(store).reasonsToKeepExpired(
                 of: name, schedule.keep, by: scheduleTag(.image(id: "")))
         case .group(let name):
             let id = try await groups.id(of: name)
             for snapshot in try await groups.expiredSnapshots(
-                ofID: id, schedule.keep, at: UInt64(images.now().seconds))
+                ofID: id, schedule.keep, at: UInt64(store.now().seconds))
             {
                 if let need = try await groups.reasonToKeep(of: snapshot, ofID: id) { needs.append(need) }
             }
         case .place:
             for place in try await coveredNamespaces() {
-                let (names, maker) = (try await place.coveredImages(), self.scheduleTag(.allImages))
+                let (names, tag) = (try await place.coveredImages(), self.scheduleTag(.allImages))
                 needs += try await names.concurrentMap { name async throws(RBDError) in
-                    try await ScheduledSnapshots(place.images).reasonsToKeepExpired(of: name, schedule.keep, by: maker)
+                    try await ScheduledSnapshots(place.store).reasonsToKeepExpired(of: name, schedule.keep, by: tag)
                 }.flatMap(\.self)
             }
         }
@@ -268,18 +268,18 @@ public struct SnapshotSchedules: Sendable {
     package func expiredCount(for subject: SnapshotSchedule.Subject, keeping keep: Retention) async throws(RBDError)
         -> Int
     {
-        let (target, now) = (try await resolveTarget(subject), UInt64(images.now().seconds))
-        @Sendable func count(_ name: Name, in images: Images) async throws(RBDError) -> Int {
-            try await ScheduledSnapshots(images).expiredSnapshots(
-                of: images.info(name), keep, by: scheduleTag(target), at: now
+        let (target, now) = (try await resolveTarget(subject), UInt64(store.now().seconds))
+        @Sendable func count(_ name: Name, in store: ImageStore) async throws(RBDError) -> Int {
+            try await ScheduledSnapshots(store).expiredSnapshots(
+                of: store.info(name), keep, by: scheduleTag(target), at: now
             ).count
         }
-        if case .image(let name) = subject { return try await count(name, in: images) }
+        if case .image(let name) = subject { return try await count(name, in: store) }
         if case .group(let id) = target { return try await groups.expiredSnapshots(ofID: id, keep, at: now).count }
         var counts: [Int] = []
         for place in try await coveredNamespaces() {
             counts += try await place.coveredImages().concurrentMap { name async throws(RBDError) in
-                try await count(name, in: place.images)
+                try await count(name, in: place.store)
             }
         }
         return counts.reduce(0, +)
@@ -291,7 +291,7 @@ public struct SnapshotSchedules: Sendable {
     public func workOff() async throws(RBDError) -> [RBDError] {
         var failures: [RBDError] = []
         for entry in try await readEntries() {
-            failures += try await images.workOff(entry.stored) { scheduledTime, _ in
+            failures += try await ScheduleRunner(store).executeDueRun(entry.stored) { scheduledTime, _ in
                 await run(entry, for: scheduledTime)
             }
         }
@@ -308,15 +308,15 @@ public struct SnapshotSchedules: Sendable {
         }
         do throws(RBDError) {
             guard try await subject(of: entry.target) != nil else {
-                try await images.perform([.removeOmap(keys: [entry.stored.key])], on: ImageNaming.schedules, "")
+                try await store.perform([.removeOmap(keys: [entry.stored.key])], on: ImageNaming.schedules, "")
                 return JobResult()
             }
             switch entry.target {
             case .group(let id): try await groups.snapshotOnSchedule(ofID: id, run)
             case .image(let id):
                 // An image in the trash keeps its schedule, because it may be restored.
-                if let name = try await images.name(of: id) {
-                    try await ScheduledSnapshots(images.pinned(name, toID: id)).snapshotOnSchedule(name, run)
+                if let name = try await store.name(of: id) {
+                    try await ScheduledSnapshots(store.pinned(name, toID: id)).snapshotOnSchedule(name, run)
                 }
             case .allImages:
                 var failures: [RBDError] = []
@@ -324,27 +324,27 @@ public struct SnapshotSchedules: Sendable {
                     let names = try await place.coveredImages()
                     failures += await names.concurrentMap { name async -> [RBDError] in
                         do throws(RBDError) {
-                            try await ScheduledSnapshots(place.images).snapshotOnSchedule(name, run)
+                            try await ScheduledSnapshots(place.store).snapshotOnSchedule(name, run)
                         } catch {
                             return [error]
                         }
                         return []
                     }.flatMap(\.self)
                 }
-                return JobResult(failures: failures, isRepeated: !failures.isEmpty)
+                return JobResult(failures: failures, needsRetry: !failures.isEmpty)
             }
             return JobResult()
-        } catch { return JobResult(failures: [error], isRepeated: true) }
+        } catch { return JobResult(failures: [error], needsRetry: true) }
     }
 
     /// The namespaces that the schedule for all images covers. A pool's schedule also covers each namespace that has no
     /// such schedule of its own.
     private func coveredNamespaces() async throws(RBDError) -> [SnapshotSchedules] {
         var places = [self]
-        guard images.namespace.isEmpty else { return places }
-        for namespace in try await Namespaces(pool: images.pool).list() {
+        guard store.namespace.isEmpty else { return places }
+        for namespace in try await Namespaces(pool: store.pool).list() {
             let inner: SnapshotSchedules
-            do { inner = SnapshotSchedules(try await images.images(in: images.poolID, namespace)) } catch {
+            do { inner = SnapshotSchedules(try await store.neighbour(store.poolID, namespace)) } catch {
                 throw RBDError(errno: error.errno, error.description)
             }
             if try await !inner.readEntries().contains(where: { $0.target == .allImages }) { places.append(inner) }
@@ -362,19 +362,27 @@ public struct SnapshotSchedules: Sendable {
             case .group(let id): others.formUnion(try await groups.members(ofID: id).map(\.id))
             }
         }
-        return try await images.identities().filter { !others.contains($0.id) }.map(\.name)
+        return try await store.identities().filter { !others.contains($0.id) }.map(\.name)
     }
 
     /// Transfers the schedule of a migrated image to the new image, which may be in another pool.
     static func transferSchedule(
-        _ old: (images: Images, info: ImageInfo), to new: (images: Images, info: ImageInfo)
+        _ old: (store: ImageStore, info: ImageInfo), to new: (store: ImageStore, info: ImageInfo)
     ) async throws(RBDError) {
         let key = Target.image(id: old.info.id).key
-        let found = try await old.images.entries(of: ImageNaming.schedules, prefix: key, "a schedule") { $0 }
+        let found = try await old.store.entries(of: ImageNaming.schedules, prefix: key, "a schedule") { $0 }
         guard let entry = found.first(where: { $0.key == key }) else { return }
         let moved = KeyValue(Target.image(id: new.info.id).key, entry.value)
-        try await new.images.perform(
+        try await new.store.perform(
             [.create(exclusive: false), .setOmap(entries: [moved])], on: ImageNaming.schedules, new.info.name)
-        try await old.images.perform([.removeOmap(keys: [key])], on: ImageNaming.schedules, old.info.name)
+        try await old.store.perform([.removeOmap(keys: [key])], on: ImageNaming.schedules, old.info.name)
+    }
+
+    /// True if a schedule of this site prunes the image's snapshots.
+    package func hasSnapshotSchedule(_ info: ImageInfo) async throws(RBDError) -> Bool {
+        if try await hasScheduleApplying(toID: info.id) { return true }
+        guard !store.namespace.isEmpty else { return false }
+        let whole = try await store.neighbour(store.poolID, "", for: store.displayName(info.name))
+        return try await SnapshotSchedules(whole).hasScheduleApplying(toID: info.id)
     }
 }

@@ -46,10 +46,10 @@ extension StoredSchedule {
 package struct JobResult: Sendable {
     var failures: [RBDError] = []
     /// Whether the run must be retried because of its failures.
-    var isRepeated = false
+    var needsRetry = false
 }
 
 extension JobResult {
     /// A run that is retried if it has a failure.
-    package init(failure: RBDError?) { self.init(failures: failure.map { [$0] } ?? [], isRepeated: failure != nil) }
+    package init(failure: RBDError?) { self.init(failures: failure.map { [$0] } ?? [], needsRetry: failure != nil) }
 }

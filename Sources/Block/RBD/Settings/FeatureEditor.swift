@@ -5,16 +5,17 @@ import Wire
 
 /// Chooses and changes the optional features of images: `exclusive-lock` and `deep-flatten`. A change returns only
 /// after all live clients have applied it.
-struct FeatureEditor: Sendable {
-    private let images: Images
+package struct FeatureEditor: Sendable {
+    private let store: ImageStore
+    private var clients: ImageClients { ImageClients(store) }
 
-    init(_ images: Images) { self.images = images }
+    package init(_ store: ImageStore) { self.store = store }
 
     /// The bits in the header of a new image, apart from those of its layout and its data pool.
     func initialFeatureBits(_ options: ImageOptions, isClone: Bool) async throws(RBDError) -> UInt64 {
         var wanted = ImageFeature.bits(of: options.features ?? [.exclusiveLock, .deepFlatten])
         if options.isShared { wanted &= ~ImageFeature.exclusiveLock.rawValue }
-        let stored = ImageFeature.stored(for: wanted, at: await images.pool.level)
+        let stored = ImageFeature.stored(for: wanted, at: await store.pool.level)
         guard isClone else { return stored }
         // Only a whole-object clone supports the requested features.
         let needsWhole = options.features == nil ? stored & ImageFeature.withoutLock != 0 : stored != 0
@@ -24,19 +25,17 @@ struct FeatureEditor: Sendable {
                     + "--image-shared, or --by-blocks")
         }
         var isWhole = options.clonesWholeObjects ?? (needsWhole ? true : nil)
-        if isWhole == nil { isWhole = try await images.clonesWholeObjects() }
+        if isWhole == nil { isWhole = try await ImageMetadata(store).clonesWholeObjects() }
         return isWhole ?? options.prefersWholeObjects
             ? stored | ImageFeature.wholeObjectCloneBits : ImageFeature.cloneBits
     }
 
     /// Enables or disables features.
-    func setFeatures(_ features: Set<ImageFeature>, _ isOn: Bool, of name: Name) async throws(RBDError) {
-        let seen = try await images.info(name)
+    package func setFeatures(_ features: Set<ImageFeature>, _ isOn: Bool, of name: Name) async throws(RBDError) {
+        let seen = try await store.info(name)
         guard try await !featuresToChange(features, isOn, of: seen).isEmpty else { return }
-        let lease = try await images.takeLease(on: seen)
-        do throws(RBDError) {
-            let info = try await images.info(name)
-            guard info.id == seen.id else { throw .contended(images.displayName(name)) }
+        try await store.withLease(on: seen) { lease throws(RBDError) in
+            let info = try await store.reload(seen)
             let changed = try await featuresToChange(features, isOn, of: info)
             var bits = info.header.features
             var steps: [ObjectOperation] = [
@@ -45,7 +44,7 @@ struct FeatureEditor: Sendable {
             if changed.contains(.deepFlatten) { bits &= ~ImageFeature.deepFlatten.rawValue }
             if changed.contains(.exclusiveLock) {
                 if isOn {
-                    try AttachmentRegistry(images).requireSingleWriter(among: info.header.attachments.all, of: name)
+                    try AttachmentRegistry(store).requireSingleWriter(among: info.header.attachments.all, of: name)
                 }
                 steps.append(.compareOmap(key: ImageNaming.attachments, expected: info.header.attachments.stored))
                 bits ^= ImageFeature.withoutLock
@@ -56,18 +55,12 @@ struct FeatureEditor: Sendable {
                 }
             }
             steps.append(.setOmap(entries: [KeyValue(ImageNaming.features, ImageNaming.number(bits))]))
-            guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), name) else {
-                throw .contended(images.displayName(name))
-            }
-            _ = try await images.notifyWriters(
+            try await store.performUncontended(steps, on: info.headerObject, name)
+            _ = try await clients.notifyWriters(
                 of: info, for: lease, nil,
                 undone:
-                    "the features of image '\(images.displayName(name))' were changed, but not all of its clients have seen that"
+                    "the features of image '\(store.displayName(name))' were changed, but not all of its clients have seen that"
             )
-            try await images.release(lease, name)
-        } catch {
-            try? await images.release(lease, name)
-            throw error
         }
     }
 
@@ -77,10 +70,10 @@ struct FeatureEditor: Sendable {
     ) async throws(RBDError) -> [ImageFeature] {
         let bits = ImageFeature.reported(for: info.header.features)
         let changed = ImageFeature.allCases.filter { features.contains($0) && (bits & $0.rawValue != 0) != isOn }
-        let level = await images.pool.level
+        let level = await store.pool.level
         for feature in changed {
             let refusal =
-                "feature '\(feature.name)' of image '\(images.displayName(info.name))' cannot be \(isOn ? "en" : "dis")abled"
+                "feature '\(feature.name)' of image '\(store.displayName(info.name))' cannot be \(isOn ? "en" : "dis")abled"
             switch feature {
             case .deepFlatten where !isOn: break
             case .exclusiveLock where !info.header.hasWholeObjects:
@@ -98,8 +91,8 @@ struct FeatureEditor: Sendable {
 
     /// Unresponsive Ceph clients may have writes in transit, and no later owner would wait for them.
     private func blocklistUnresponsiveClients(of info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
-        let silent = try await images.openHandles(of: info).filter { $0.watcher == nil && $0.mayHaveWritten }
-        try await images.blocklist(silent, of: info, for: lease)
+        let silent = try await clients.openHandles(of: info).filter { $0.watcher == nil && $0.mayHaveWritten }
+        try await clients.blocklist(silent, of: info, for: lease)
     }
 
     /// An owner would keep acting as the exclusive writer, so no owner may still have the image open.
@@ -108,10 +101,10 @@ struct FeatureEditor: Sendable {
         guard let owner = info.header.owner, !owner.isShared else {
             return [isSame, .removeOmap(keys: [ImageNaming.pausedOwner])]
         }
-        guard try await !images.openHandles(of: info).contains(where: { $0.client == owner.client }) else {
+        guard try await !clients.openHandles(of: info).contains(where: { $0.client == owner.client }) else {
             throw RBDError(
                 errno: Errno.busy,
-                "image '\(images.displayName(info.name))' is written to by \(ImageSpec.displayName(owner.name)): close it there first"
+                "image '\(store.displayName(info.name))' is written to by \(ImageSpec.displayName(owner.name)): close it there first"
             )
         }
         return [

@@ -7,17 +7,17 @@ import Wire
 extension Images {
     /// The settings of an image itself, by name.
     public func settings(of name: Name) async throws(RBDError) -> [String: String] {
-        Self.settings(try await metadata(of: name, beginningWith: ImageSetting.prefix))
+        try await ImageMetadata(store).settings(of: name)
     }
 
     /// The settings of an image that was already looked up, and may have been renamed since.
     public func settings(of info: ImageInfo) async throws(RBDError) -> [String: String] {
-        Self.settings(try await metadata(of: info, beginningWith: ImageSetting.prefix))
+        try await ImageMetadata(store).settings(of: info)
     }
 
     /// The settings for all images of the pool, which must be in its default namespace.
     public func poolSettings() async throws(RBDError) -> [String: String] {
-        Self.settings(try await poolMetadata(beginningWith: ImageSetting.prefix))
+        try await ImageMetadata(store).poolSettings()
     }
 
     /// The time until which a removed image stays in the trash; nil if removed images are deleted immediately. The
@@ -25,22 +25,7 @@ extension Images {
     public func trashTime(
         ofRemoved name: Name, poolSettings: [String: String]
     ) async throws(RBDError) -> Timestamp? {
-        var settings = poolSettings
-        do { settings.merge(try await self.settings(of: name)) { $1 } } catch {
-            // An image that was never complete, or has lost data already, is useless in the trash.
-            guard error.errno == Errno.noEntry else { throw error }
-            return nil
-        }
-        guard settings[ImageSetting.moveToTrashOnRemove.name].flatMap(ImageSetting.isOn) == true else { return nil }
-        let seconds = settings[ImageSetting.trashSeconds.name].flatMap(ImageSetting.number) ?? 0
-        var time = now()
-        time.seconds = UInt32(clamping: UInt64(time.seconds) + min(seconds, UInt64(UInt32.max)))
-        return time
-    }
-
-    /// Whether the pool's clones copy whole objects; nil if this is not set.
-    func clonesWholeObjects() async throws(RBDError) -> Bool? {
-        try await poolSettings()[ImageSetting.clonesWholeObjects.name].flatMap(ImageSetting.isOn)
+        try await ImageMetadata(store).trashTime(ofRemoved: name, poolSettings: poolSettings)
     }
 
     /// Changes a setting of an image, or removes it if `value` is nil.
@@ -66,7 +51,7 @@ extension Images {
     /// Notifies clients that have an image open that its settings may have changed. A client that misses the
     /// notification rereads them later.
     public func notifySettingsChanged(_ name: Name) async throws(RBDError) {
-        _ = try? await notifyHeaderChanged(of: try await info(name))
+        _ = try? await ImageClients(store).notifyHeaderChanged(of: try await info(name))
     }
 
     /// Notifies the clients of all images that their settings may have changed.
@@ -76,9 +61,10 @@ extension Images {
         }
     }
 
-    private static func settings(_ metadata: [Metadata]) -> [String: String] {
-        let pairs = metadata.map { (String($0.key.dropFirst(ImageSetting.prefix.count)), $0.value) }
-        return Dictionary(pairs) { $1 }
+    /// Enables or disables features. Features that are already in that state are skipped. Throws EINVAL or EOPNOTSUPP
+    /// for one that cannot be changed, and EBUSY if the lock is disabled while a client writes.
+    public func setFeatures(_ features: Set<ImageFeature>, _ isOn: Bool, of name: Name) async throws(RBDError) {
+        try await FeatureEditor(store).setFeatures(features, isOn, of: name)
     }
 }
 

@@ -16,12 +16,12 @@ extension Images {
     public func rollBack(
         _ name: Name, to snapshotName: Name, progress: Progress? = nil
     ) async throws(RBDError) -> (before: ByteCount, after: ByteCount) {
-        try await SnapshotRollback(of: name, in: self, to: snapshotName, progress: progress).run()
+        try await SnapshotRollback(of: name, in: store, to: snapshotName, progress: progress).run()
     }
 
     /// The snapshots of an image, the oldest first.
     public func snapshots(of name: Name) async throws(RBDError) -> [ImageSnapshot] {
-        try await ImageSnapshots(self).snapshots(of: name)
+        try await info(name).header.snapshots.filter { !$0.isHidden && !$0.isTemporary }
     }
 
     /// Makes a snapshot. Throws EEXIST when there is one with this name.
@@ -36,7 +36,7 @@ extension Images {
     public func createSnapshot(
         _ snapshotName: Name, of name: Name, progress: Progress? = nil
     ) async throws(RBDError) -> ImageSnapshot {
-        try await ImageSnapshots(self).createSnapshot(snapshotName, of: name, progress: progress)
+        try await ImageSnapshots(store).createSnapshot(snapshotName, of: name, progress: progress)
     }
 
     /// Removes a snapshot. Throws ENOENT when there is none with this name, EBUSY when it is protected. If clones need
@@ -46,27 +46,28 @@ extension Images {
     /// header. So after a crash the repeated command continues, and a snapshot that may have lost data cannot be opened
     /// any more. Clients that read it are cut off.
     public func removeSnapshot(_ snapshotName: Name, of name: Name) async throws(RBDError) {
-        try await ImageSnapshots(self).removeSnapshot(snapshotName, of: name)
+        let info = try await info(name)
+        try await removeSnapshot(find(snapshotName, info), of: info)
     }
 
     /// Removes a snapshot of an image that was already looked up, perhaps in the trash.
     public func removeSnapshot(_ snapshot: ImageSnapshot, of info: ImageInfo) async throws(RBDError) {
-        try await ImageSnapshots(self).removeSnapshot(snapshot, of: info)
+        try await ImageSnapshots(store).removeSnapshot(snapshot, of: info)
     }
 
     /// The snapshot of this name. Throws ENOENT when there is none.
     public func find(_ snapshotName: Name, _ info: ImageInfo) throws(RBDError) -> ImageSnapshot {
-        try ImageSnapshots(self).find(snapshotName, info)
+        try ImageSnapshots(store).find(snapshotName, info)
     }
 
     /// Removes all snapshots of an image that are not protected. Throws EBUSY when some are.
     public func purgeSnapshots(of name: Name, progress: Progress? = nil) async throws(RBDError) {
-        try await ImageSnapshots(self).purgeSnapshots(of: name, progress: progress)
+        try await purgeSnapshots(of: info(name), progress: progress)
     }
 
     /// Removes the unprotected snapshots of an image that was already looked up, perhaps in the trash.
     public func purgeSnapshots(of info: ImageInfo, progress: Progress? = nil) async throws(RBDError) {
-        try await ImageSnapshots(self).purgeSnapshots(of: info, progress: progress)
+        try await ImageSnapshots(store).purgeSnapshots(of: info, progress: progress)
     }
 
     /// Protects a snapshot against removal, or ends the protection. Throws EBUSY (if it is protected already) or EINVAL
@@ -74,45 +75,33 @@ extension Images {
     public func protectSnapshot(
         _ snapshotName: Name, of name: Name, _ isProtected: Bool
     ) async throws(RBDError) {
-        try await ImageSnapshots(self).protectSnapshot(snapshotName, of: name, isProtected)
+        try await ImageSnapshots(store).protectSnapshot(snapshotName, of: name, isProtected)
     }
 
     /// Protects or unprotects a snapshot of an image that was already looked up, perhaps in the trash.
     public func protectSnapshot(
         _ snapshot: ImageSnapshot, of info: ImageInfo, _ isProtected: Bool
     ) async throws(RBDError) {
-        try await ImageSnapshots(self).protectSnapshot(snapshot, of: info, isProtected)
+        try await ImageSnapshots(store).protectSnapshot(snapshot, of: info, isProtected)
     }
 
     /// Renames a snapshot. Throws ENOENT when it does not exist, EEXIST when the new name is taken. This needs the
     /// image's `ChangeLease`, so that no snapshot with the same name is made in the meantime.
     public func renameSnapshot(_ snapshotName: Name, of name: Name, to other: Name) async throws(RBDError) {
-        try await ImageSnapshots(self).renameSnapshot(snapshotName, of: name, to: other)
+        try await ImageSnapshots(store).renameSnapshot(snapshotName, of: name, to: other)
     }
 
     /// Limits how many snapshots an image may have; nil removes the limit. Throws ERANGE when it has more already.
     public func limitSnapshots(of name: Name, to limit: UInt64?) async throws(RBDError) {
-        try await ImageSnapshots(self).limitSnapshots(of: name, to: limit)
+        try await ImageSnapshots(store).limitSnapshots(of: name, to: limit)
     }
-
-    /// Takes a snapshot of one image, or of several at the same moment.
-    @discardableResult
-    package func takeSealedSnapshots(
-        of infos: [ImageInfo], as name: Name, sealing: Sealing = { _, _ in [] }
-    ) async throws(RBDError) -> [ImageSnapshot] {
-        try await AtomicSnapshots(self).takeSealedSnapshots(of: infos, as: name, sealing: sealing)
-    }
-
-    /// A callback that can modify a snapshot when it gets its final name. Returns additional operations for the same
-    /// header request.
-    package typealias Sealing = (ImageInfo, inout ImageSnapshot) -> [ObjectOperation]
 
     /// Lets `body` copy a consistent view of an image, by passing it the name of a temporary snapshot. If none can be
     /// made, `body` gets nil and copies the live image. `report` then receives the reason if a client may be writing.
     public static func withConsistentView<Result>(
         _ name: Name, in pool: RADOSPool, report: (String) -> Void, _ body: (Name?) async throws -> Result
     ) async throws -> Result {
-        try await ConsistentView(Images(pool: pool)).withTemporarySnapshot(name, in: pool, report: report, body)
+        try await ConsistentView(ImageStore(pool: pool)).withTemporarySnapshot(name, in: pool, report: report, body)
     }
 }
 

@@ -8,45 +8,45 @@ import Wire
 struct RollbackIndex: Sendable {
     private static let prefix = "nacre_rollback_"
 
-    private let images: Images
+    private let store: ImageStore
 
-    init(_ images: Images) { self.images = images }
+    init(_ store: ImageStore) { self.store = store }
 
     /// Call this under the image's lease.
     func add(_ info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
-        guard await images.pool.level.supports(.rollbackIndex) else { return }
+        guard await store.pool.level.supports(.rollbackIndex) else { return }
         let entry = KeyValue(Bytes(Self.prefix + info.id), lease.value)
-        try await images.perform([.setOmap(entries: [entry])], on: ImageNaming.directory, info.name)
+        try await store.perform([.setOmap(entries: [entry])], on: ImageNaming.directory, info.name)
     }
 
     /// Leaves the entry of a later rollback alone.
     func remove(_ id: String, addedUnder lease: Bytes) async throws(RBDError) {
         let key = Bytes(Self.prefix + id)
-        _ = try await images.performGuarded(
+        _ = try await store.performGuarded(
             [.compareOmap(key: key, expected: lease), .removeOmap(keys: [key])], on: ImageNaming.directory, Name(id))
     }
 
-    /// A line for each image that no command rolls back any more. Removes the entries that are left over.
+    /// Returns a warning for each image whose rollback was interrupted. Removes stale entries from the index.
     func interrupted() async throws(RBDError) -> [String] {
         var lines: [String] = []
-        for entry in try await images.entries(
+        for entry in try await store.entries(
             of: ImageNaming.directory, prefix: Bytes(Self.prefix), "the directory", { $0 })
         {
             let id = String(String(entry.key).dropFirst(Self.prefix.count))
             // A command that has ended changes nothing any more, so the header is read afterwards.
-            let watchers = try await images.watchers(ofHeader: id, Name(id))
+            let watchers = try await store.watchers(ofHeader: id, Name(id))
             guard !watchers.contains(where: { ChangeLease.value($0.client, $0.cookie) == entry.value }) else {
                 continue
             }
-            guard let header = try await images.header(of: id, Name(id)), header.rollingBack != nil else {
+            guard let header = try await store.header(of: id, Name(id)), header.rollingBack != nil else {
                 try await remove(id, addedUnder: entry.value)
                 continue
             }
-            guard let name = try await images.name(of: id),
-                let rollback = UnfinishedRollback(of: ImageInfo(name: name, id: id, header: header), in: images)
+            guard let name = try await store.name(of: id),
+                let rollback = UnfinishedRollback(of: ImageInfo(name: name, id: id, header: header), in: store)
             else { continue }
             lines.append(
-                "image '\(images.displayName(name))' is half rolled back: run `\(rollback.command)`"
+                "image '\(store.displayName(name))' is half rolled back: run `\(rollback.command)`"
             )
         }
         return lines

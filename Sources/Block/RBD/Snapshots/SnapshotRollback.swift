@@ -7,48 +7,45 @@ import Wire
 ///
 /// It alone sets and clears the header's rollback mark, which prevents all opens. After a crash the mark stays, until a
 /// repeated rollback completes.
-struct SnapshotRollback: Sendable {
-    private let images: Images
+package struct SnapshotRollback: Sendable {
+    private let store: ImageStore
+    private var clients: ImageClients { ImageClients(store) }
     private let name: Name
     private let snapshotName: Name
     private let progress: Progress?
 
-    init(of name: Name, in images: Images, to snapshotName: Name, progress: Progress?) {
-        (self.images, self.name, self.snapshotName, self.progress) = (images, name, snapshotName, progress)
+    package init(of name: Name, in store: ImageStore, to snapshotName: Name, progress: Progress? = nil) {
+        (self.store, self.name, self.snapshotName, self.progress) = (store, name, snapshotName, progress)
     }
 
     /// Restores an image to its state at a snapshot, including its size, and returns the sizes before and after.
-    func run() async throws(RBDError) -> (before: ByteCount, after: ByteCount) {
-        let seen = try await images.info(name)
-        let wanted = try images.find(snapshotName, seen)
-        try await images.refreshClients(of: seen)
-        let lease = try await images.takeLease(on: seen)
-        do throws(RBDError) {
-            let info = try await images.info(name)
-            guard info.id == seen.id else { throw .contended(images.displayName(name)) }
-            let snapshot = try images.find(snapshotName, info)
-            guard snapshot.id == wanted.id else { throw .replaced("\(images.displayName(name))@\(snapshotName)") }
-            try AttachmentRegistry(images).requireNoNVMeHost(of: info)
-            try await RollbackIndex(images).add(info, lease)
+    @discardableResult
+    package func run() async throws(RBDError) -> (before: ByteCount, after: ByteCount) {
+        let seen = try await store.info(name)
+        let wanted = try ImageSnapshots(store).find(snapshotName, seen)
+        try await clients.refreshClients(of: seen)
+        return try await store.withLease(on: seen) { lease throws(RBDError) in
+            let info = try await store.reload(seen)
+            let snapshot = try ImageSnapshots(store).find(snapshotName, info)
+            guard snapshot.id == wanted.id else { throw .replaced("\(store.displayName(name))@\(snapshotName)") }
+            try AttachmentRegistry(store).requireNoNVMeHost(of: info)
+            try await RollbackIndex(store).add(info, lease)
             try await beginRollback(to: snapshot, info, lease)
             // The image cannot be opened now.
-            try await images.blocklist(try await images.openHandles(of: info), of: info, for: lease)
+            try await clients.blocklist(try await clients.openHandles(of: info), of: info, for: lease)
             try await rollObjectsBack(to: snapshot, info, lease)
             let steps: [ObjectOperation] = [
                 lease.guardStep, .removeOmap(keys: [ImageNaming.rollingBack]),
                 .removeOmapRange(from: ImageNaming.openHandlePrefix, to: ImageNaming.openHandleEnd),
             ]
-            guard try await images.performGuarded(steps + lease.endSteps, on: ImageNaming.header(info.id), name) else {
-                throw .contended(images.displayName(name))
+            guard try await lease.commit(steps) else {
+                throw .contended(store.displayName(name))
             }
-            try? await RollbackIndex(images).remove(info.id, addedUnder: lease.value)
-            try await ImageClones(images).detachFromParent(info.header.parents, info.id, name)
-            try await images.requireWithVote(.write, on: info)
+            try? await RollbackIndex(store).remove(info.id, addedUnder: lease.value)
+            try await ImageClones(store).detachFromParent(info.header.parents, info.id, name)
+            try await store.requireWithVote(.write, on: info)
             progress?(1, 1)
             return (info.header.size, snapshot.size)
-        } catch {
-            try? await images.release(lease, name)
-            throw error
         }
     }
 
@@ -61,7 +58,7 @@ struct SnapshotRollback: Sendable {
         guard !snapshot.isBeingRemoved else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "snapshot '\(images.displayName(info.name))@\(ImageSpec.displayName(snapshot.name))' is being removed: repeat the removal"
+                "snapshot '\(store.displayName(info.name, at: snapshot.name))' is being removed: repeat the removal"
             )
         }
         let before = info.header.rollingBack.map { ImageNaming.number($0.rawValue) }
@@ -85,8 +82,8 @@ struct SnapshotRollback: Sendable {
                         + (snapshot.parent == nil ? [ImageNaming.parent] : [])),
                 lease.watchStep,
             ] + (snapshot.parent.map { [.setOmap(entries: [KeyValue(ImageNaming.parent, $0.encoded)])] } ?? [])
-        let mark = try await UnformattedMark(images).step(restoring: snapshot.id, of: info)
-        try await images.performUnwatched(steps + [mark], info, but: lease.cookie)
+        let mark = try await UnformattedMark(store).step(restoring: snapshot.id, of: info)
+        try await clients.performUnwatched(steps + [mark], info, but: lease.cookie)
     }
 
     private func rollObjectsBack(
@@ -94,15 +91,15 @@ struct SnapshotRollback: Sendable {
     ) async throws(RBDError) {
         let scope = SnapshotScope(context: info.header.context)
         let prefix = info.header.objectPrefix
-        let dataImages = try await images.usingDataPool(info.header, name)
-        try await dataImages.forEachPart(name, progress) { part throws(RBDError) in
+        let dataStore = try await store.usingDataPool(info.header, name)
+        try await DataObjects(dataStore).forEachPart(name, progress) { part throws(RBDError) in
             // Roll back existing objects first, because the objects that the rollback creates already have the
             // snapshot's state.
             for snap in [SnapID.head, snapshot.id] {
-                try await dataImages.forEachObject(
+                try await DataObjects(dataStore).forEachObject(
                     prefix: prefix, in: part, name, lease, at: snap
                 ) { object throws(RBDError) in
-                    try await dataImages.perform([.rollback(to: snapshot.id)], on: object, name, in: scope)
+                    try await dataStore.perform([.rollback(to: snapshot.id)], on: object, name, in: scope)
                 }
             }
         }

@@ -4,22 +4,22 @@ import Wire
 
 /// Gives a copy or an export a temporary snapshot to read from, and removes it afterwards, even after cancellation.
 struct ConsistentView: Sendable {
-    private let images: Images
+    private let store: ImageStore
 
-    init(_ images: Images) { self.images = images }
+    init(_ store: ImageStore) { self.store = store }
 
     /// Calls `body` with the name of a temporary snapshot, or with nil if none can be taken.
     func withTemporarySnapshot<Result>(
         _ name: Name, in radosPool: RADOSPool, report: (String) -> Void, _ body: (Name?) async throws -> Result
     ) async throws -> Result {
-        let info = try await images.info(name)
+        let info = try await store.info(name)
         // Only the mirror writes to a non-primary image. A copy is consistent only at its base snapshot.
         if let mirror = info.header.mirror, mirror.role != .primary {
             return try await body(mirror.isCopy ? mirror.base : nil)
         }
         let watch: ObjectWatch
         do { watch = try await radosPool.watch(info.headerObject) { $0.nonOwnerReply } } catch {
-            guard mayCopyWithoutSnapshot(error.errno) else { throw RBDError(error, images.displayName(name)) }
+            guard mayCopyWithoutSnapshot(error.errno) else { throw RBDError(error, store.displayName(name)) }
             try await warnOfWriters(report, info, error.description)
             return try await body(nil)
         }
@@ -38,8 +38,8 @@ struct ConsistentView: Sendable {
     ) async throws -> Result {
         let name = ImageSnapshot.nameOfCopy(watch.cookie)
         do throws(RBDError) {
-            try await ImageSnapshots(images).removeStaleCopySnapshots(of: info)
-            try await ImageSnapshots(images.pinned(to: info)).makeSnapshot(name, of: info.name)
+            try await ImageSnapshots(store).removeStaleCopySnapshots(of: info)
+            try await ImageSnapshots(store.pinned(to: info)).makeSnapshot(name, of: info.name)
         } catch {
             guard mayCopyWithoutSnapshot(error.errno) else { throw error }
             try await warnOfWriters(report, info, error.description)
@@ -47,10 +47,10 @@ struct ConsistentView: Sendable {
         }
         // This also runs when this task was cancelled.
         let cleanUp: @Sendable () async -> Void = {
-            guard let header = try? await images.header(of: info.id, info.name),
-                let made = header.snapshots.first(where: { $0.name == name })
+            guard let now = try? await store.info(withID: info.id, info.name),
+                let made = now.header.snapshots.first(where: { $0.name == name })
             else { return }
-            try? await images.removeSnapshot(made, of: ImageInfo(name: info.name, id: info.id, header: header))
+            try? await ImageSnapshots(store).removeSnapshot(made, of: now)
         }
         do {
             let result = try await body(name)
@@ -72,11 +72,11 @@ struct ConsistentView: Sendable {
     }
 
     private func warnOfWriters(_ report: (String) -> Void, _ info: ImageInfo, _ why: String) async throws(RBDError) {
-        let users = try await images.openHandles(of: info).compactMap(\.watcher)
+        let users = try await ImageClients(store).openHandles(of: info).compactMap(\.watcher)
         guard let user = users.first else { return }
         report(
-            "image '\(images.displayName(info.name))' is copied while "
-                + "\(await images.describeWatchers([user], ofHeader: info.id, info.name)) may write to it, so the copy may "
+            "image '\(store.displayName(info.name))' is copied while "
+                + "\(await ImageClients(store).describeWatchers([user], ofHeader: info.id, info.name)) may write to it, so the copy may "
                 + "be inconsistent: no snapshot could be made for it (\(why))")
     }
 }

@@ -6,7 +6,7 @@ import Wire
 /// the snapshot that they lead to. So an interrupted diff leaves no snapshot, and can be imported again.
 public final class DiffImporter {
     private let pool: RADOSPool
-    private var images: Images
+    private var store: ImageStore
     private let name: Name
     /// The image that had the name at the first record.
     private var target: ImageInfo?
@@ -35,30 +35,30 @@ public final class DiffImporter {
     ) {
         (self.name, self.pool, self.isNew, self.grain) = (name, pool, isNew, grain)
         self.report = report
-        images = Images(pool: pool)
+        store = ImageStore(pool: pool)
     }
 
     package convenience init(
         _ name: Name, in pool: RADOSPool, as actor: ImageActor, isNew: Bool, grain: Int = ImageLimits.sparseBlock
     ) {
         self.init(name, in: pool, isNew: isNew, grain: grain)
-        images = images.acting(as: actor)
+        store = store.acting(as: actor)
     }
 
     /// Changes no other image than this, also if one takes its name.
-    package func pin(_ info: ImageInfo) { (target, images) = (info, images.pinned(to: info)) }
+    package func pin(_ info: ImageInfo) { (target, store) = (info, store.pinned(to: info)) }
 
     /// Applies the next record. Throws EINVAL if the image lacks the diff's start snapshot, and EEXIST if it already
     /// has the end snapshot. In both cases, nothing has changed.
     public func take(_ record: DiffRecord) async throws(RBDError) {
-        if target == nil { pin(try await images.info(name)) }
+        if target == nil { pin(try await store.info(name)) }
         switch record {
         case .from(let snapshot):
             try await requireStartSnapshot(snapshot)
             from = snapshot
         case .to(let snapshot):
             try ImageSpec.checkSnapshotName(snapshot)
-            guard try await images.info(name).header.snapshots.allSatisfy({ $0.name != snapshot }) else {
+            guard try await store.info(name).header.snapshots.allSatisfy({ $0.name != snapshot }) else {
                 throw RBDError(
                     errno: Errno.exists,
                     "snapshot '\(displayName)@\(ImageSpec.displayName(snapshot))', to which the diff leads, already exists: it was imported before"
@@ -67,19 +67,19 @@ public final class DiffImporter {
             to = snapshot
         case .isProtected(let value): isProtected = value
         case .size(let bytes):
-            if isNew, isFirst { return try await images.setSizeOfImport(ByteCount(bytes), name) }
+            if isNew, isFirst { return try await ImageCreator(store).setSizeOfImport(ByteCount(bytes), name) }
             // Open the image before any change, because it may be in use.
             _ = try await openWriterIfNeeded()
             if let report { try await warnIfImageDiffers(report) }
-            guard try await images.info(name).header.size != ByteCount(bytes) else { return }
+            guard try await store.info(name).header.size != ByteCount(bytes) else { return }
             hasChanged = true
-            try await images.resize(name, to: ByteCount(bytes), allowShrink: true)
+            try await ImageResize(of: name, in: store, to: ByteCount(bytes), allowShrink: true).run()
         case .data(let offset, _): position = offset
         case .bytes(let bytes):
             hasChanged = true
             let writer = try await openWriterIfNeeded()
             // A migration's source sends only the zeros that take space there.
-            if images.actor == .migration {
+            if store.actor == .migration {
                 try await writer.write(offset: position, bytes)
             } else {
                 try await writer.write(offset: position, bytes, withoutZerosOf: grain, isNew: isNew && isFirst)
@@ -96,10 +96,10 @@ public final class DiffImporter {
 
     /// True up to the first snapshot.
     private var isFirst = true
-    private var displayName: String { images.displayName(name) }
+    private var displayName: String { store.displayName(name) }
 
     private func requireStartSnapshot(_ snapshot: Name) async throws(RBDError) {
-        guard try await images.info(name).header.snapshots.contains(where: { $0.name == snapshot }) else {
+        guard try await store.info(name).header.snapshots.contains(where: { $0.name == snapshot }) else {
             throw RBDError(
                 errno: Errno.invalid,
                 """
@@ -114,9 +114,9 @@ public final class DiffImporter {
     /// whether the image has data.
     private func warnIfImageDiffers(_ report: (String) -> Void) async throws(RBDError) {
         guard let image else { return }
-        let info = try await images.info(name)
+        let info = try await store.info(name)
         let snapshot = info.header.snapshots.first { $0.name == from }
-        let ranges = try await images.occupied(info, at: [.head] + (snapshot.map { [$0.id] } ?? []))
+        let ranges = try await DataObjects(store).occupied(info, at: [.head] + (snapshot.map { [$0.id] } ?? []))
         let scan = ExtentScan(of: image, snapshot.map { .hasChanged(since: $0.id) } ?? .hasData, in: ranges)
         var isSame = true
         while isSame, let found = try await scan.next() { isSame = found.isEmpty }
@@ -132,10 +132,10 @@ public final class DiffImporter {
 
     private func openWriterIfNeeded() async throws(RBDError) -> ImageWriter {
         if let writer { return writer }
-        let image = try await AsyncImage.open(name, in: pool, toWrite: true, as: images.actor)
+        let image = try await AsyncImage.open(name, in: pool, toWrite: true, as: store.actor)
         self.image = image
         // During a migration, the name leads to the source.
-        if let target, target.header.move == nil || images.actor == .migration { try image.expect(target) }
+        if let target, target.header.move == nil || store.actor == .migration { try image.expect(target) }
         let writer = ImageWriter(image)
         self.writer = writer
         return writer
@@ -145,8 +145,8 @@ public final class DiffImporter {
         try await writer?.finish()
         // No other client writes to the image before this.
         if let to {
-            try await images.createSnapshot(to, of: name)
-            if isProtected { try await images.protectSnapshot(to, of: name, true) }
+            try await ImageSnapshots(store).createSnapshot(to, of: name)
+            if isProtected { try await ImageSnapshots(store).protectSnapshot(to, of: name, true) }
         }
         await end()
         (from, to, isProtected, isFirst) = (nil, nil, false, false)

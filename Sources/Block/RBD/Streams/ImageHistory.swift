@@ -17,7 +17,7 @@ public struct ImageHistory: Sendable {
     public init(
         of name: Name, at snapshot: Name? = nil, in pool: RADOSPool, withSnapshots: Bool = true
     ) async throws(RBDError) {
-        let (info, end) = try await Images(pool: pool).info(name, at: snapshot)
+        let (info, end) = try await ImageStore(pool: pool).info(name, at: snapshot)
         (self.info, self.end, self.pool) = (info, end, pool)
         // Snapshots that are kept for clones, or belong to groups or to a command, have names that users cannot choose.
         let all = info.header.snapshots.filter {
@@ -62,9 +62,9 @@ public struct ImageHistory: Sendable {
         in pool: RADOSPool, as actor: ImageActor, wholeObjects: Bool = false, _ progress: Progress? = nil,
         _ body: (DiffRecord) async throws -> Void
     ) async throws {
-        let pointsInTime = [snapshot?.id ?? .head] + (from.map { [$0.id] } ?? [])
-        let images = Images(pool: pool)
-        let ranges = try await images.occupied(info, at: pointsInTime)
+        let snapshotIDs = [snapshot?.id ?? .head] + (from.map { [$0.id] } ?? [])
+        let store = ImageStore(pool: pool)
+        let ranges = try await DataObjects(store).occupied(info, at: snapshotIDs)
         try await AsyncImage.with(info, at: snapshot, in: pool, as: actor) { image in
             let exporter = DiffExporter(
                 of: image, since: from, to: named ? snapshot : nil, in: ranges, wholeObjects: wholeObjects)

@@ -7,10 +7,10 @@ import Wire
 ///
 /// `rbd_trash` has an entry for each. While an image is moved there, its header has a mark, so that it cannot be
 /// opened. `ImageNames` removes and restores its name. Every operation completes when it is repeated after a crash.
-struct ImageTrash: Sendable {
-    private let images: Images
+package struct ImageTrash: Sendable {
+    private let store: ImageStore
 
-    init(_ images: Images) { self.images = images }
+    package init(_ store: ImageStore) { self.store = store }
 
     /// Moves an image to the trash, where it must not be removed before `keptUntil` unless this is forced.
     ///
@@ -19,51 +19,37 @@ struct ImageTrash: Sendable {
     /// 3. The image is removed from the directory: from here on, it is in the trash. Then `rbd_id.NAME` is removed.
     ///
     /// The command has the image's `ChangeLease` during this. Repeated after a crash, it completes.
-    func moveToTrash(_ name: Name, keptUntil: Timestamp) async throws(RBDError) {
-        let info = try await images.info(name)
-        try await moveToTrash(info, as: TrashEntry(name: name, deleted: images.now(), keptUntil: keptUntil))
+    package func moveToTrash(_ name: Name, keptUntil: Timestamp) async throws(RBDError) {
+        let info = try await store.info(name)
+        try await moveToTrash(info, as: TrashEntry(name: name, deleted: store.now(), keptUntil: keptUntil))
     }
 
     /// Moves an image that was already looked up. Throws EBUSY if its attachments have changed since.
-    func moveToTrash(_ info: ImageInfo, as entry: TrashEntry) async throws(RBDError) {
+    package func moveToTrash(_ info: ImageInfo, as entry: TrashEntry) async throws(RBDError) {
         let name = info.name
-        try await images.require(.moveToTrash, on: images.leaveGroupIfRemoved(info))
-        try AttachmentRegistry(images).requireDetached(info.header, name)
-        try await images.refreshClients(of: info)
+        try await store.require(.moveToTrash, on: ImageGroups(store).leaveGroupIfRemoved(info))
+        try AttachmentRegistry(store).requireDetached(info.header, name)
+        try await ImageClients(store).refreshClients(of: info)
         // Create the trash object first. A full OSD of an earlier release refuses to create objects, and the command
         // then fails before it has changed anything.
-        try await images.perform([.create(exclusive: false)], on: ImageNaming.trash, name)
-        let lease = try await images.takeLease(on: info)
-        do throws(RBDError) {
-            try await moveToTrash(info, as: entry, lease)
-            try await images.release(lease, name)
-        } catch {
-            try? await images.release(lease, name)
-            throw error
+        try await store.perform([.create(exclusive: false)], on: ImageNaming.trash, name)
+        try await store.withLease(on: info) { lease throws(RBDError) in
+            try await markTrashed(info, lease)
+            try await ImageNames(store).requireSameName(info.id, name, ImageNaming.trashed)
+            try await ImageNames(store).setRenameMark(name, of: info.id)
+            try await store.perform(
+                [
+                    .create(exclusive: false),
+                    .setOmap(entries: [KeyValue(ImageNaming.idKey(info.id), entry.encoded)]),
+                ], on: ImageNaming.trash, name)
+            try await lease.renewIfDue()
+            let steps: [ObjectOperation] = [
+                .compareOmap(key: ImageNaming.idKey(info.id), expected: ImageNaming.string(name)),
+                .removeOmap(keys: [ImageNaming.nameKey(name), ImageNaming.idKey(info.id)]),
+            ]
+            try await store.performUncontended(steps, on: ImageNaming.directory, name)
+            try await FormerNames(store).removeName(name, of: info.id)
         }
-    }
-
-    private func moveToTrash(
-        _ info: ImageInfo, as entry: TrashEntry, _ lease: ChangeLease
-    ) async throws(RBDError) {
-        let name = info.name
-        try await markTrashed(info, lease)
-        try await ImageNames(images).requireSameName(info.id, name, ImageNaming.trashed)
-        try await ImageNames(images).setRenameMark(name, of: info.id)
-        try await images.perform(
-            [
-                .create(exclusive: false),
-                .setOmap(entries: [KeyValue(ImageNaming.idKey(info.id), entry.encoded)]),
-            ], on: ImageNaming.trash, name)
-        try await images.renewIfDue(lease, name)
-        let steps: [ObjectOperation] = [
-            .compareOmap(key: ImageNaming.idKey(info.id), expected: ImageNaming.string(name)),
-            .removeOmap(keys: [ImageNaming.nameKey(name), ImageNaming.idKey(info.id)]),
-        ]
-        guard try await images.performGuarded(steps, on: ImageNaming.directory, name) else {
-            throw .contended(images.displayName(name))
-        }
-        try await images.removeName(name, of: info.id)
     }
 
     private func markTrashed(_ info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
@@ -74,13 +60,13 @@ struct ImageTrash: Sendable {
             .unwatch(cookie: lease.cookie), .assertUnwatched,
             .setOmap(entries: [KeyValue(ImageNaming.trashed, Bytes("1"))]), lease.watchStep,
         ]
-        try await images.performUnwatched(steps, info, but: lease.cookie)
+        try await ImageClients(store).performUnwatched(steps, info, but: lease.cookie)
     }
 
     /// The images in the trash, by id.
-    func listEntries() async throws(RBDError) -> [(id: String, entry: TrashEntry)] {
+    package func listEntries() async throws(RBDError) -> [(id: String, entry: TrashEntry)] {
         let prefix = ImageNaming.idKey("")
-        return try await images.entries(of: ImageNaming.trash, prefix: prefix, "the trash") { entry throws(WireError) in
+        return try await store.entries(of: ImageNaming.trash, prefix: prefix, "the trash") { entry throws(WireError) in
             (String(entry.key[prefix.count..<entry.key.count]), try TrashEntry(decoding: entry.value))
         }
     }
@@ -89,7 +75,7 @@ struct ImageTrash: Sendable {
     func findEntry(_ id: String) async throws(RBDError) -> TrashEntry? {
         guard id.utf8.count <= FormatLimits.idBytes else { return nil }
         let key = ImageNaming.idKey(id)
-        return try await images.entries(of: ImageNaming.trash, prefix: key, "the trash") { entry throws(WireError) in
+        return try await store.entries(of: ImageNaming.trash, prefix: key, "the trash") { entry throws(WireError) in
             entry.key == key ? try TrashEntry(decoding: entry.value) : nil
         }.first ?? nil
     }
@@ -99,7 +85,7 @@ struct ImageTrash: Sendable {
         guard let found = try await findEntry(id) else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "the trash of pool '\(images.pool.name)' has no image with the id '\(ImageSpec.displayName(id))': see 'trash ls'"
+                "the trash of pool '\(store.pool.name)' has no image with the id '\(ImageSpec.displayName(id))': see 'trash ls'"
             )
         }
         return found
@@ -110,30 +96,30 @@ struct ImageTrash: Sendable {
         let entry = try await trashEntry(id)
         let name = other ?? entry.name
         try ImageSpec.checkName(name)
-        guard !entry.isBeingRemoved, let header = try await images.header(of: id, name), !header.isBeingRemoved else {
+        guard !entry.isBeingRemoved, let header = try await store.header(of: id, name), !header.isBeingRemoved else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "image '\(images.displayName(name))' was being removed from the trash: repeat the removal")
+                "image '\(store.displayName(name))' was being removed from the trash: repeat the removal")
         }
         let info = ImageInfo(name: name, id: id, header: header)
-        let lease = try await images.takeLease(on: info)
-        do throws(RBDError) {
-            // Ceph's `rbd` does not take the lease before it removes an image.
-            try await setTrashState(.restoring, of: id, entry)
-            // A name that an interrupted command has given to the image.
-            let old = try await images.name(of: id)
-            if let old, old != name { try await ImageNames(images).setRenameMark(old, of: id) }
-            try await ImageNames(images).reserveName(name, for: id)
-            if old != name { try await ImageNames(images).renameInDirectory(name, of: id, instead: old) }
-            try await ImageNames(images).clearRenameMark(name, of: id)
-            if let old, old != name { try await images.removeName(old, of: id) }
-            try await images.release(lease, name, after: [.removeOmap(keys: [ImageNaming.trashed])])
-        } catch {
-            var restoring = entry
-            restoring.state = .restoring
-            try? await setTrashState(.normal, of: id, restoring)
-            try? await images.release(lease, name)
-            throw error
+        try await store.withLease(on: info) { lease throws(RBDError) in
+            do throws(RBDError) {
+                // Ceph's `rbd` does not take the lease before it removes an image.
+                try await setTrashState(.restoring, of: id, entry)
+                // A name that an interrupted command has given to the image.
+                let old = try await store.name(of: id)
+                if let old, old != name { try await ImageNames(store).setRenameMark(old, of: id) }
+                try await ImageNames(store).reserveName(name, for: id)
+                if old != name { try await ImageNames(store).renameInDirectory(name, of: id, instead: old) }
+                try await ImageNames(store).clearRenameMark(name, of: id)
+                if let old, old != name { try await FormerNames(store).removeName(old, of: id) }
+                try await lease.end(after: [.removeOmap(keys: [ImageNaming.trashed])])
+            } catch {
+                var restoring = entry
+                restoring.state = .restoring
+                try? await setTrashState(.normal, of: id, restoring)
+                throw error
+            }
         }
         try await removeTrashEntry(id, name)
     }
@@ -141,32 +127,32 @@ struct ImageTrash: Sendable {
     /// Removes an image from the trash with all its data.
     func removeFromTrash(_ id: String, isForced: Bool = false, progress: Progress? = nil) async throws(RBDError) {
         let entry = try await trashEntry(id)
-        guard isForced || entry.keptUntil <= images.now() else {
+        guard isForced || entry.keptUntil <= store.now() else {
             throw RBDError(
                 errno: Errno.notPermitted,
                 "image '\(ImageSpec.displayName(entry.name))' with the id \(id) has not expired yet: see 'trash ls "
                     + "-l', or give --force")
         }
-        if let header = try await images.header(of: id, entry.name), !header.isBeingRemoved,
-            let named = try await images.name(of: id)
+        if let header = try await store.header(of: id, entry.name), !header.isBeingRemoved,
+            let named = try await store.name(of: id)
         {
             // The image was restored by a command that did not reach this step, or did not complete it.
             let steps: [ObjectOperation] = [.assertExists, .compareOmap(key: ImageNaming.trashed, expected: nil)]
-            if try await images.performGuarded(steps, on: ImageNaming.header(id), named) {
+            if try await store.performGuarded(steps, on: ImageNaming.header(id), named) {
                 return try await removeTrashEntry(id, named)
             }
             throw RBDError(
                 errno: Errno.busy,
-                "image '\(images.displayName(named))' is only partly in the trash: repeat 'trash mv' or 'trash restore' first"
+                "image '\(store.displayName(named))' is only partly in the trash: repeat 'trash mv' or 'trash restore' first"
             )
         }
         do throws(RBDError) {
             // A command that restores the image watches it, and changes the entry first.
-            try await ImageRemover(images).removeContent(
-                of: Images.NameClaim(id: id, isCreating: false), entry.name, progress,
+            try await ImageRemover(store).removeContent(
+                of: ImageStore.NameClaim(id: id, isCreating: false), entry.name, progress,
                 mayProbe: entry.isKeptForDependents
             ) { () throws(RBDError) in
-                guard try await images.name(of: id) == nil else { throw .contended(images.displayName(entry.name)) }
+                guard try await store.name(of: id) == nil else { throw .contended(store.displayName(entry.name)) }
                 try await setTrashState(.removing, of: id, entry)
             }
         } catch {
@@ -174,12 +160,12 @@ struct ImageTrash: Sendable {
             guard !entry.isKeptForDependents else {
                 throw RBDError(
                     errno: error.errno,
-                    "image '\(images.displayName(entry.name))' is kept for its snapshots and clones: it goes with the last of them"
+                    "image '\(store.displayName(entry.name))' is kept for its snapshots and clones: it goes with the last of them"
                 )
             }
             throw RBDError(
                 errno: error.errno,
-                "\(error.description); its snapshots can be removed after 'rbd trash restore \(images.pool.name)/\(id)'"
+                "\(error.description); its snapshots can be removed after 'rbd trash restore \(store.pool.name)/\(id)'"
             )
         }
         try await removeTrashEntry(id, entry.name)
@@ -189,19 +175,18 @@ struct ImageTrash: Sendable {
     /// Removes an image that was kept for its dependents, if none is left. Scheduled snapshots do not count.
     func removeIfUnneeded(_ id: String) async throws(RBDError) {
         guard let entry = try await findEntry(id), entry.isKeptForDependents, entry.state != .restoring,
-            try await images.name(of: id) == nil
+            try await store.name(of: id) == nil
         else { return }
         try await releaseName(entry.name, of: id)
         do throws(RBDError) {
-            if let header = try await images.header(of: id, entry.name) {
-                let info = ImageInfo(name: entry.name, id: id, header: header)
+            if let info = try await store.info(withID: id, entry.name) {
                 // No schedule prunes an image in the trash.
-                for (snapshot, _) in try await ScheduledSnapshots(images).scheduledSnapshots(of: info)
+                for (snapshot, _) in try await ScheduledSnapshots(store).scheduledSnapshots(of: info)
                 where !snapshot.isProtected {
-                    try await ImageSnapshots(images).deleteSnapshot(snapshot, info)
+                    try await ImageSnapshots(store).deleteSnapshot(snapshot, info)
                 }
                 // The removal would find this too, but only after it has read the header of every clone.
-                let left = try await images.header(of: id, entry.name)?.snapshots ?? []
+                let left = try await store.header(of: id, entry.name)?.snapshots ?? []
                 guard left.allSatisfy({ $0.isHidden || $0.isTemporary }) else { return }
             }
             try await removeFromTrash(id, isForced: true)
@@ -212,7 +197,7 @@ struct ImageTrash: Sendable {
 
     /// Completes a move to the trash that was interrupted before its last step.
     func releaseName(_ name: Name, of id: String) async throws(RBDError) {
-        if try await images.storedClaim(name)?.id == id { try await images.clearStaleName(name) }
+        if try await store.storedClaim(name)?.id == id { try await FormerNames(store).clearStaleName(name) }
     }
 
     /// Throws EBUSY when the entry has changed since it was read.
@@ -221,22 +206,20 @@ struct ImageTrash: Sendable {
         changed.state = state
         let key = ImageNaming.idKey(id)
         for expected in [entry, changed] {
-            let steps: [ObjectOperation] = [
-                .compareOmap(key: key, expected: expected.encoded), .setOmap(entries: [KeyValue(key, changed.encoded)]),
-            ]
-            if try await images.performGuarded(steps, on: ImageNaming.trash, entry.name) { return }
+            let steps: [ObjectOperation] = .swap(key, from: expected.encoded, to: changed.encoded)
+            if try await store.performGuarded(steps, on: ImageNaming.trash, entry.name) { return }
         }
-        throw .contended(images.displayName(entry.name))
+        throw .contended(store.displayName(entry.name))
     }
 
     private func removeTrashEntry(_ id: String, _ name: Name) async throws(RBDError) {
-        _ = try await images.performGuarded(
+        _ = try await store.performGuarded(
             [.assertExists, .removeOmap(keys: [ImageNaming.idKey(id)])], on: ImageNaming.trash, name)
     }
 
     /// Removes these images from the trash. Returns the errors for images that cannot be removed. Those that are
     /// kept for their dependents stay without an error.
-    func purge(
+    package func purge(
         _ selected: [(id: String, entry: TrashEntry)], isForced: Bool = true, progress: Progress? = nil
     ) async -> [RBDError] {
         var (left, failures) = (selected, [RBDError]())
@@ -263,5 +246,17 @@ struct ImageTrash: Sendable {
             }
         }
         return failures
+    }
+
+    /// The image with this id, in the trash or not.
+    package func info(ofID id: String) async throws(RBDError) -> ImageInfo {
+        // Ids are hexadecimal, so a text as long as the longest name is not an id.
+        guard id.utf8.count <= 64, let header = try await store.header(of: id, Name(id)), !header.isBeingRemoved else {
+            throw RBDError(
+                errno: Errno.noEntry,
+                "pool '\(store.pool.name)' has no image with the id '\(ImageSpec.displayName(id))'")
+        }
+        if let name = try await store.name(of: id) { return ImageInfo(name: name, id: id, header: header) }
+        return ImageInfo(name: try await trashEntry(id).name, id: id, header: header)
     }
 }

@@ -5,9 +5,9 @@ import Wire
 
 /// The schedules that empty the trash of a pool. A run removes only images that have expired.
 struct PurgeSchedules: Sendable {
-    private let images: Images
+    private let store: ImageStore
 
-    init(_ images: Images) { self.images = images }
+    init(_ store: ImageStore) { self.store = store }
 
     /// The schedules by which this trash is purged, the shortest first.
     func purgeSchedules() async throws(RBDError) -> [Schedule] {
@@ -21,10 +21,10 @@ struct PurgeSchedules: Sendable {
         let steps: [ObjectOperation] = [
             .create(exclusive: false), .compareOmap(key: schedule.purgeKey, expected: nil),
             .setOmap(entries: [
-                KeyValue(schedule.purgeKey, ScheduleProgress(done: UInt64(images.now().seconds)).encoded)
+                KeyValue(schedule.purgeKey, ScheduleProgress(done: UInt64(store.now().seconds)).encoded)
             ]),
         ]
-        _ = try await images.performGuarded(steps, on: ImageNaming.trash, "")
+        _ = try await store.performGuarded(steps, on: ImageNaming.trash, "")
     }
 
     /// Removes one purge schedule, or all if `schedule` is nil.
@@ -33,13 +33,13 @@ struct PurgeSchedules: Sendable {
         guard !selected.isEmpty else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "the trash of '\(images.pool.name)' has no such schedule: see 'trash purge schedule ls'")
+                "the trash of '\(store.pool.name)' has no such schedule: see 'trash purge schedule ls'")
         }
-        try await images.perform([.removeOmap(keys: selected.map(\.purgeKey))], on: ImageNaming.trash, "")
+        try await store.perform([.removeOmap(keys: selected.map(\.purgeKey))], on: ImageNaming.trash, "")
     }
 
     func storedPurgeSchedules() async throws(RBDError) -> [StoredSchedule] {
-        try await images.entries(of: ImageNaming.trash, prefix: Schedule.purgePrefix, "the trash") {
+        try await store.entries(of: ImageNaming.trash, prefix: Schedule.purgePrefix, "the trash") {
             entry throws(WireError) in
             var reader = ByteReader(entry.value)
             return StoredSchedule(
@@ -52,12 +52,12 @@ struct PurgeSchedules: Sendable {
     func purgeIfDue() async throws(RBDError) -> [RBDError] {
         var failures: [RBDError] = []
         for schedule in try await storedPurgeSchedules() {
-            failures += try await images.workOff(schedule) { _, now in
+            failures += try await ScheduleRunner(store).executeDueRun(schedule) { _, now in
                 do throws(RBDError) {
                     // An image that was restored and trashed again in the meantime is kept.
-                    let expired = try await images.trash().filter { $0.entry.keptUntil <= now }
-                    return JobResult(failures: await images.purge(expired, isForced: false))
-                } catch { return JobResult(failures: [error], isRepeated: true) }
+                    let expired = try await ImageTrash(store).listEntries().filter { $0.entry.keptUntil <= now }
+                    return JobResult(failures: await ImageTrash(store).purge(expired, isForced: false))
+                } catch { return JobResult(failures: [error], needsRetry: true) }
             }
         }
         return failures

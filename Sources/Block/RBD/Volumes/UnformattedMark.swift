@@ -8,9 +8,9 @@ import Wire
 /// Only images that require attachments have it, so every writer must claim the image first. That claim removes the
 /// mark, unless `beginFormatting` has named the writer's attachment (`OwnershipRecords`).
 package struct UnformattedMark: Sendable {
-    private let images: Images
+    private let store: ImageStore
 
-    package init(_ images: Images) { self.images = images }
+    package init(_ store: ImageStore) { self.store = store }
 
     /// The mark of an image that nobody is formatting.
     static var entry: KeyValue { KeyValue(ImageNaming.unformatted, ImageNaming.number(0)) }
@@ -34,7 +34,7 @@ package struct UnformattedMark: Sendable {
             .compareOmap(key: ImageNaming.attachments, expected: info.header.attachments.stored),
             .compareOmap(key: ImageNaming.move, expected: info.header.move?.encoded),
         ]
-        try await images.changeHeader(of: info, guards + [step])
+        try await store.changeHeader(of: info, guards + [step])
     }
 
     // MARK: Snapshots
@@ -49,9 +49,9 @@ package struct UnformattedMark: Sendable {
     }
 
     func markedSnapshots(of info: ImageInfo) async throws(RBDError) -> [SnapID] {
-        let label = "image '\(images.displayName(info.name))'"
+        let label = "image '\(store.displayName(info.name))'"
         let keys = Set(
-            try await images.entries(of: info.headerObject, prefix: ImageNaming.unformatted, label) { $0.key })
+            try await store.entries(of: info.headerObject, prefix: ImageNaming.unformatted, label) { $0.key })
         return info.header.snapshots.map(\.id).filter { keys.contains(ImageNaming.unformattedKey($0)) }
     }
 

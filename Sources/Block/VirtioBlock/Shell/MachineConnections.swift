@@ -26,7 +26,7 @@ final class MachineConnections: Sendable {
         var frontEnds = 0
         var isPaused = false
         var isStopping = false
-        var lastComplaint: String?
+        var lastReport: String?
 
         var client: String? { connections.values.first { $0.isAlive }?.peer }
     }
@@ -54,21 +54,21 @@ final class MachineConnections: Sendable {
             return ConnectionID(state.lastNumber)
         }
         guard id == nil else { return id }
-        if let client { complain("turned away a second machine, because \(client) uses the disk") }
+        if let client { reportOnce("turned away a second machine, because \(client) uses the disk") }
         close(socket)
         return nil
     }
 
     /// Reports a failure once, although the machine tries again every second.
-    func complain(_ line: String) {
-        if state.withLock({ exchange(&$0.lastComplaint, with: line) }) != line { report(line) }
+    func reportOnce(_ line: String) {
+        if state.withLock({ exchange(&$0.lastReport, with: line) }) != line { report(line) }
     }
 
     func attach(_ frontEnd: NIOLoopBound<FrontEnd>, to id: ConnectionID) {
         state.withLock { state in
             state.connections[id]?.frontEnd = frontEnd
             state.frontEnds += 1
-            state.lastComplaint = nil
+            state.lastReport = nil
         }
     }
 

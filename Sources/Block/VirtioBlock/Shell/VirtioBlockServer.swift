@@ -43,7 +43,7 @@ public final class VirtioBlockServer: Sendable {
             guard let connection = connections.admit(socket) else { return }
             thread.submit { _ in
                 defer { connections.remove(connection) }
-                do { try serve(FrontEndSocket(socket), connection) } catch { connections.complain("\(error)") }
+                do { try serve(FrontEndSocket(socket), connection) } catch { connections.reportOnce("\(error)") }
             }
         }
     }
@@ -94,11 +94,11 @@ public final class VirtioBlockServer: Sendable {
         }
     }
 
-    /// QEMU gives a disk up if a reconnection is closed during the handshake. So a passing failure must not close it.
+    /// QEMU gives a disk up if a reconnection is closed during the handshake. So a temporary failure must not close it.
     private func retryWhileUnavailable(for connection: ConnectionID, _ open: () throws -> Void) throws {
         while connections.isAlive(connection) {
             do { return try open() } catch let failure as OpenFailure where failure.kind == .unavailable {
-                connections.complain(failure.description)
+                connections.reportOnce(failure.description)
                 sleep(1)
             }
         }

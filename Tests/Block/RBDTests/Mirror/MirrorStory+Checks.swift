@@ -7,9 +7,9 @@ import RBD
 
 extension MirrorStory {
     /// The images of a site, for a client that no fault hits.
-    func observer(at site: Int) -> Images {
+    func observer(at site: Int) -> ImageStore {
         let world = sites.worlds[site]
-        return WorldHost("observer", in: world).images(as: world.nextNumber())
+        return WorldHost("observer", in: world).images(as: world.nextNumber()).store
     }
 
     /// Once a term has acknowledged a write, no earlier term does.
@@ -31,12 +31,12 @@ extension MirrorStory {
             var data: [UInt8] = []
             do {
                 let read = ObjectOperation.read(offset: 0, length: UInt32(header.objectSize))
-                data = try await image.images.pool.perform(
+                data = try await image.store.pool.perform(
                     [read], on: object, in: SnapshotScope(snap: snapshot?.id ?? .head))[0].array
             } catch { guard error.errno == Errno.noEntry else { return nil } }
             bytes += data + [UInt8](repeating: 0, count: Int(header.objectSize) - data.count)
         }
-        guard let now = try? await image.images.info(image.info.name).header else { return nil }
+        guard let now = try? await image.store.info(image.info.name).header else { return nil }
         let isSame =
             snapshot.map(now.snapshots.contains) ?? (now.mirror == header.mirror && now.snapshots == header.snapshots)
         return isSame ? Array(bytes.prefix(size)) : nil
@@ -96,7 +96,7 @@ extension MirrorStory {
     private func repair(_ name: Name) async throws -> Bool {
         let mirrors = (0..<2).map { PoolMirror(sites.process("repair", at: $0)) }
         let images = [
-            try await MirroredImage(name, in: mirrors[0].images), try await MirroredImage(name, in: mirrors[1].images),
+            try await MirroredImage(name, in: mirrors[0].store), try await MirroredImage(name, in: mirrors[1].store),
         ]
         let roles = images.map(\.mirror.role)
         if let site = roles.firstIndex(of: .takingOver)

@@ -70,7 +70,7 @@ final class MirrorStory: @unchecked Sendable {
             }
             try await mirrors[1].pair(with: TwoSites.token(0), as: TwoSites.token(1))
             try await mirrors[1].setWitness(TwoSites.token(TwoSites.witness))
-            let images = mirrors[0].images, groups = ImageGroups(images, pool: images.poolID)
+            let images = Images(mirrors[0].store), groups = ImageGroups(images, pool: images.poolID)
             if isGroup { try await groups.create("both") }
             for name in Self.names {
                 try await images.create(name, size: ByteCount(UInt64(6 * Self.block)), options: ImageOptions(order: 13))
@@ -195,10 +195,10 @@ final class MirrorStory: @unchecked Sendable {
             return "demoted"
         case (.primary, 2...3): _ = try await mirror.snapshot(name)
         case (.primary, 4):
-            try await mirror.images.resize(
+            try await Images(mirror.store).resize(
                 name, to: ByteCount(UInt64((2 + world.draw(7)) * Self.block)), allowShrink: true)
-        case (.primary, 5...6): try await mirror.images.createSnapshot(Name("s\(world.draw(3))"), of: name)
-        case (.primary, _): try await mirror.images.removeSnapshot(Name("s\(world.draw(3))"), of: name)
+        case (.primary, 5...6): try await Images(mirror.store).createSnapshot(Name("s\(world.draw(3))"), of: name)
+        case (.primary, _): try await Images(mirror.store).removeSnapshot(Name("s\(world.draw(3))"), of: name)
         case (.split, 0...5), (.secondary, 0):
             return try await mirror.resync(name) == .follows(keeping: nil)
                 ? "a copy was resynced" : "resynced after a split"
@@ -216,7 +216,7 @@ final class MirrorStory: @unchecked Sendable {
         var promotion = Promotion(mirror, isForced: isForced, siteIsOff: nil) {
             hasFenced = hasFenced || $0.contains("witness")
         }
-        if let failure = try await promotion.promote([try await MirroredImage(name, in: mirror.images)]).first {
+        if let failure = try await promotion.promote([try await MirroredImage(name, in: mirror.store)]).first {
             throw failure
         }
         return hasFenced

@@ -23,12 +23,12 @@ import Wire
     /// The names in the trash of the second site: at first, after six days, and after eight.
     private func story() async throws -> [[Name]] {
         for world in sites.worlds { world.level = .newest }
-        let mirrors = (0..<2).map { PoolMirror(sites.process("operator", at: $0)) }, copies = mirrors[1].images
+        let mirrors = (0..<2).map { PoolMirror(sites.process("operator", at: $0)) }, copies = Images(mirrors[1].store)
         for site in 0..<2 { try await mirrors[site].enable(.image, siteName: TwoSites.token(site).name) }
         try await mirrors[1].pair(with: TwoSites.token(0), as: TwoSites.token(1))
         let names: [Name] = ["expires", "kept"]
         for name in names {
-            try await mirrors[0].images.create(name, size: ByteCount(8192))
+            try await Images(mirrors[0].store).create(name, size: ByteCount(8192))
             try await mirrors[0].enable(name)
         }
         await serve()
@@ -36,10 +36,10 @@ import Wire
         await serve()
         let kept = try #require(try await copies.trash().first { $0.entry.name == "kept" })
         // Release 0.11 has stored this form.
-        let note = try await copies.annotation("copy_expires", ofID: kept.id, "kept")
+        let note = try await ImageMetadata(copies.store).annotation("copy_expires", ofID: kept.id, "kept")
         #expect(note == Bytes("\(kept.entry.keptUntil.seconds)"))
         try await copies.restore(kept.id)
-        try await copies.moveToTrash("kept", keptUntil: copies.now())
+        try await copies.moveToTrash("kept", keptUntil: copies.store.now())
         var found: [[Name]] = []
         for days in [0, 6, 2] {
             await sites.time.pause(days * 86_400_000)

@@ -100,11 +100,11 @@ final class SiteProcess: MirrorSites, SiteNetwork, @unchecked Sendable {
 
     var network: any SiteNetwork { self }
 
-    func local() -> any MirrorSite { WorldSite(host: here, images: here.images(as: here.world.nextNumber())) }
+    func local() -> any MirrorSite { WorldSite(host: here, store: here.images(as: here.world.nextNumber()).store) }
 
     func remote(at address: SiteAddress) async throws(RBDError) -> any MirrorSite {
         guard !sites.isDisconnected(0, 1) else { throw await timeout() }
-        return WorldSite(host: there, images: there.images(as: there.world.nextNumber()))
+        return WorldSite(host: there, store: there.images(as: there.world.nextNumber()).store)
     }
 
     // MARK: SiteNetwork
@@ -150,7 +150,7 @@ final class SiteProcess: MirrorSites, SiteNetwork, @unchecked Sendable {
 
 private struct WorldSite: MirrorSite {
     let host: WorldHost
-    let images: Images
+    let store: ImageStore
 
     func withImage<Result>(
         _ name: Name, at snapshot: Name?, as actor: ImageActor,

@@ -23,7 +23,7 @@ import RBD
                 ImageOwner(client: instance, name: "run \(instance)", seat: seat), attachment: attachment,
                 connection: connection, now: now, hasEnded: { _ in hasEnded }, isUnreported: { _ in isUnreported })
             let takeover = Takeover(claimant, cookie: instance, peers: ["peer"])
-            return await bench.images.takeOver(info.id, takeover) { false }
+            return await TakeoverShell(bench.images.store).takeOver(info.id, takeover) { false }
         }
     }
 
@@ -57,7 +57,9 @@ import RBD
         claimant.sharedDevice = DeviceConnection(device: 1, number: 6)
         let (id, takeover) = (try await bench.images.info("x").id, Takeover(claimant, cookie: 14, peers: []))
         #expect(
-            await MemoryPool.$client.withValue(14) { await bench.images.takeOver(id, takeover) { false } } == .taken)
+            await MemoryPool.$client.withValue(14) {
+                await TakeoverShell(bench.images.store).takeOver(id, takeover) { false }
+            } == .taken)
         #expect(await [isBlocklisted(11), isBlocklisted(12), isBlocklisted(13)] == [true, false, false])
     }
 

@@ -26,7 +26,7 @@ import Wire
         return ImageParent(pool: bench.pool.id, namespace: "", id: info.id, snap: snapshot.id, overlap: snapshot.size)
     }
 
-    private func isStable(_ parent: ImageParent) async -> Bool { await ParentStability(images).isStable(parent) }
+    private func isStable(_ parent: ImageParent) async -> Bool { await ParentStability(images.store).isStable(parent) }
 
     private func set(_ key: Bytes, to value: Bytes, in parent: ImageParent) async throws {
         try await bench.pool.perform([.setOmap(entries: [KeyValue(key, value)])], on: ImageNaming.header(parent.id))
@@ -47,14 +47,15 @@ import Wire
         try await images.clone("s", of: "p", to: "c", in: images)
         let refusal = await #expect(throws: RADOSError.self) { try await writeLate() }
         #expect(refusal?.errno == Errno.blocklisted)
-        #expect(try await images.reopeningRecord(of: 7, in: info) != nil)
+        #expect(try await SessionRegistry(images.store).reopeningRecord(of: 7, in: info) != nil)
         #expect(await isStable(parent))
     }
 
     @Test func cloneNeedsNoLeaseAndLeavesALiveWriterAlone() async throws {
         let parent = try await snapshot(beside: Self.writer, isSilent: false)
-        _ = try await images.takeLease(on: images.info("p"))
-        try await images.clone("s", of: "p", to: "c", in: images)
+        try await images.store.withLease(on: images.info("p")) { _ throws(RBDError) in
+            _ = try await images.clone("s", of: "p", to: "c", in: images)
+        }
         #expect(await !isStable(parent))
     }
 

@@ -6,13 +6,13 @@ import Wire
 extension ImageMover {
     /// Moves images in a process that may crash.
     init(on host: WorldHost) {
-        self.init(migrating: host.images(as: host.world.nextNumber())) {
+        self.init(migrating: host.images(as: host.world.nextNumber()).store) {
             old, new, from, to async throws(RBDError) -> UInt64 in
-            if try await new.images.info(new.info.name).header.size != to.size {
-                try await new.images.resize(new.info.name, to: to.size, allowShrink: true)
+            if try await new.store.info(new.info.name).header.size != to.size {
+                try await Images(new.store).resize(new.info.name, to: to.size, allowShrink: true)
             }
             var user = ImageUser()
-            user.actor = old.images.actor
+            user.actor = old.store.actor
             let source = try await WorldDisk.open(old.info.name, at: to.name, in: host, as: user, asks: false)
             var copied: UInt64 = 0
             do throws(RBDError) {
@@ -29,7 +29,7 @@ extension ImageMover {
                 await source.close()
                 throw error
             }
-            try await new.images.createSnapshot(to.name, of: new.info.name)
+            try await Images(new.store).createSnapshot(to.name, of: new.info.name)
             return copied
         }
     }

@@ -30,10 +30,12 @@ extension WorldDisk {
             while !host.isDead {
                 do throws(RBDError) {
                     let images = host.images(as: new)
-                    guard var handleRecord = try await images.reopeningRecord(of: old, in: info) else { break }
+                    guard var handleRecord = try await SessionRegistry(images.store).reopeningRecord(of: old, in: info)
+                    else { break }
                     (handleRecord.client, handleRecord.mayReopen) = (new, false)
                     var found = try await images.watch(info.name, cookie: new, as: handleRecord.encoded).0
-                    found.header.owner = try await images.replaceInstance(old, by: owner(as: new), in: found)
+                    found.header.owner = try await SessionRegistry(images.store).replaceInstance(
+                        old, by: owner(as: new), in: found)
                     guard closing == nil, !host.isDead else { return await Self.unwatch(found, new, in: host) }
                     world.count("an image was reopened")
                     next = (found, nil, new)
@@ -52,7 +54,7 @@ extension WorldDisk {
         let images = host.images(as: cookie)
         while !host.isDead {
             do throws(RBDError) {
-                let (name, copy) = try await place.counterpart(of: image.snapshot, in: images)
+                let (name, copy) = try await place.counterpart(of: image.snapshot, in: images.store)
                 let (found, snapshot) = try await images.watch(
                     name, at: copy?.name, cookie: cookie, as: handleRecord.encoded)
                 guard found.id == place.id, closing == nil else {

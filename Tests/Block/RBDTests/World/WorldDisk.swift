@@ -47,7 +47,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
         let cookie = host.world.nextNumber()
         let handleRecord = OpenHandleRecord(
             client: cookie, mayHaveWritten: false, peers: [user.seat], attachment: user.pathAttachment)
-        let images = host.images(as: cookie).acting(as: user.actor)
+        let images = Images(host.images(as: cookie).store.acting(as: user.actor))
         // During a migration, both names resolve to the authoritative image.
         var name = snapshot == nil ? name : try await images.leading(to: name).info.name
         var (info, there) = try await images.watch(name, at: snapshot, cookie: cookie, as: handleRecord.encoded)
@@ -224,7 +224,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
         var reader = ByteReader(.encoding { former.encode(into: &$0) })
         guard let handed = try? HandedSession(from: &reader) else { preconditionFailure("\(former) is unreadable") }
         let inheritance = await handed.claim(
-            for: claimant, cookie: cookie, peers: [seat], of: info, in: host.images(as: cookie)
+            for: claimant, cookie: cookie, peers: [seat], of: info, in: host.images(as: cookie).store
         ) { [host] in !host.isDead }
         world.count(inheritance == .takeover(.taken) ? "ownership was inherited" : "no ownership was inherited")
         return !host.isDead && image.inherit(inheritance) ? inheritance : nil
@@ -233,13 +233,13 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
     func takeOver() {
         let (world, host, images, id) = (world, host, host.images(as: cookie), info.id)
         let takeover = Takeover(claimant, cookie: cookie, peers: [seat])
-        let path = PathTakeoverShell(images, info, cookie: cookie)
+        let path = PathTakeoverShell(images.store, info, cookie: cookie)
         world.time.begin { [self, cookie, claimant] in
             let end =
                 if let pathHost = user.pathHost {
                     await path.takeOver(as: claimant, peers: [seat], for: pathHost)
                 } else {
-                    await images.takeOver(id, takeover) { !host.isDead }
+                    await TakeoverShell(images.store).takeOver(id, takeover) { !host.isDead }
                 }
             world.note("\(host.name) takes \(id) as \(cookie): \(end)")
             guard !host.isDead, id == info.id, cookie == self.cookie else { return }
@@ -249,7 +249,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
 
     func listObjects(_ listing: UInt64) {
         world.time.begin { [self] in
-            let numbers = try? await host.images(as: cookie).objectsToDiscard(of: info)
+            let numbers = try? await DataObjects(host.images(as: cookie).store).objectsToDiscard(of: info)
             if let numbers, !host.isDead { image.handleObjectListing(numbers, by: listing) }
         }
     }
@@ -258,7 +258,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
         guard let network = host.network, let term = image.termToConfirm else { return false }
         let images = host.images(as: cookie)
         world.time.begin { [self] in
-            var poll = VotePoll(images, network)
+            var poll = VotePoll(images.store, network)
             let vote = await poll.votes(on: [term])[0]
             world.count("a vote was \(vote)")
             if !host.isDead { image.voted(vote) }

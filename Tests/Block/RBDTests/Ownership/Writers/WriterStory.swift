@@ -34,6 +34,7 @@ final class WriterStory: @unchecked Sendable {
     /// Takes a snapshot as a backup or a mirror's round does.
     func backUp() async throws {
         let images = images()
-        try await images.takeSealedSnapshots(of: [try await images.info("x")], as: Name("s\(world.nextNumber())"))
+        try await AtomicSnapshots(images.store).takeSealedSnapshots(
+            of: [try await images.info("x")], as: Name("s\(world.nextNumber())"))
     }
 }

@@ -15,7 +15,7 @@ extension ImageHeader {
 }
 
 /// Applies `ImagePolicy`, and turns its refusals into messages.
-extension Images {
+extension ImageStore {
     /// Throws unless the policy allows this actor the operation. `snapshot` is for the message.
     package func require(_ operation: ImagePolicy.Operation, on info: ImageInfo, snapshot: Name = "") throws(RBDError) {
         guard let refusal = ImagePolicy.refusal(of: operation, by: actor, in: info.header.states(for: actor)) else {

@@ -4,20 +4,19 @@ import Storage
 import Tasks
 import Wire
 
-extension Images {
-    /// Frees the space of stored zeros, in blocks of `grain` bytes. The image may be in use: the request that frees a
-    /// block also compares its bytes, so new data in the block is kept. Returns how many bytes were freed.
+extension DataObjects {
+    /// Frees the space of stored zeros, in blocks of `grain` bytes.
     @discardableResult
-    public func sparsify(
+    package func sparsify(
         _ name: Name, grain: Int = ImageLimits.sparseBlock, progress: Progress? = nil
     ) async throws(RBDError) -> UInt64 {
-        let info = try await info(name, at: nil).0
+        let info = try await store.info(name, at: nil).0
         let objects = try await occupiedObjectRanges(of: info, ownOnly: true).flatMap { Array($0) }
         let prefix = Array(info.header.objectPrefix.utf8)
-        let images = try await usingDataPool(info.header, name)
+        let data = DataObjects(try await store.usingDataPool(info.header, name))
         return try await objects.concurrentMap(progress: { progress?(UInt64($0), UInt64(objects.count)) }) {
             number async throws(RBDError) -> UInt64 in
-            try await images.sparsify(ImageNaming.dataObject(prefix: prefix, number: number), info, grain)
+            try await data.sparsify(ImageNaming.dataObject(prefix: prefix, number: number), info, grain)
         }.reduce(0, +)
     }
 
@@ -28,12 +27,12 @@ extension Images {
             let data: Bytes
             do {
                 data =
-                    try await pool.perform([.read(offset: extent.lowerBound, length: length)], on: object).first
+                    try await store.pool.perform([.read(offset: extent.lowerBound, length: length)], on: object).first
                     ?? .empty
             } catch {
                 // The object was removed in the meantime.
                 if error.isAnswer, error.errno == Errno.noEntry { return freed }
-                throw RBDError(error, displayName(info.name))
+                throw RBDError(error, store.displayName(info.name))
             }
             for (range, isZero) in data.zeroAndDataRanges(at: extent.lowerBound, of: grain)
             where isZero && range.count >= grain {
@@ -43,12 +42,12 @@ extension Images {
                     .zero(offset: offset, length: UInt64(range.count)),
                 ]
                 do {
-                    try await pool.perform(steps, on: object, in: SnapshotScope(context: info.header.context))
+                    try await store.pool.perform(steps, on: object, in: SnapshotScope(context: info.header.context))
                     freed += UInt64(range.count)
                 } catch {
                     // Something was written there, or the object was removed.
                     guard error.isAnswer, error.errno >= OperationLimits.mismatch || error.errno == Errno.noEntry else {
-                        throw RBDError(error, displayName(info.name))
+                        throw RBDError(error, store.displayName(info.name))
                     }
                 }
             }

@@ -55,10 +55,25 @@ package struct LayerReader: Sendable {
     }
 }
 
-extension Images {
+extension ImageStore {
     /// The images in another pool or namespace of the same cluster.
-    package func images(in id: PoolID, _ namespace: Name) async throws(RADOSError) -> Images {
+    package func neighbour(_ id: PoolID, _ namespace: Name) async throws(RADOSError) -> ImageStore {
         with(try await pool.neighbour(id, namespace: namespace))
+    }
+
+    /// Like `neighbour`, with an error that names `image`.
+    package func neighbour(_ id: PoolID, _ namespace: Name, for image: String) async throws(RBDError) -> ImageStore {
+        do { return try await neighbour(id, namespace) } catch { throw RBDError(error, image) }
+    }
+
+    /// Nil if the pool has been deleted, with all its images.
+    package func neighbourIfExists(_ id: PoolID, _ namespace: Name, for image: String) async throws(RBDError)
+        -> ImageStore?
+    {
+        do { return try await neighbour(id, namespace) } catch {
+            if error.errno == Errno.noEntry { return nil }
+            throw RBDError(error, image)
+        }
     }
 
     /// The ancestors of an image with this parent, the nearest first. Throws ENOENT, naming what is missing.
@@ -87,10 +102,7 @@ extension Images {
                     "image '\(displayName(name))' has a chain of more than \(ImageLimits.depth) parents: flatten one of them"
                 )
             }
-            let there: Images
-            do { there = try await images(in: parent.pool, parent.namespace) } catch {
-                throw RBDError(error, displayName(name))
-            }
+            let there = try await neighbour(parent.pool, parent.namespace, for: displayName(name))
             guard let header = try await there.header(of: parent.id, name),
                 let snapshot = header.snapshots.first(where: { $0.id == parent.snap && !$0.isBeingRemoved })
             else {

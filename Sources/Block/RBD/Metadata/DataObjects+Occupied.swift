@@ -5,7 +5,7 @@ import Wire
 /// Finds the ranges of an image that can have data, in the cheaper of two ways. Querying one object costs the OSD one
 /// lookup. A listing costs a hundredth of that per object, but reads all objects of a PG, including those of other
 /// images.
-extension Images {
+extension DataObjects {
     /// For images with at most this many objects, a listing is never worthwhile.
     static let listingThreshold: UInt64 = 4096
     /// The cost of one full listing request, measured in single-object queries.
@@ -13,10 +13,8 @@ extension Images {
     /// The cost of discarding an absent object, which all replicas log, in single-object queries.
     static let discardCost: UInt64 = 8
 
-    /// The ranges of an image that have objects, now or at one of `snaps`, in order. Returns the whole image in two
-    /// cases: querying each possible object is cheaper than listing the pool, or the image might inherit data from a
-    /// parent.
-    public func occupied(
+    /// The ranges of an image that have objects, now or at one of `snaps`, in order.
+    package func occupied(
         _ info: ImageInfo, at snaps: [SnapID] = [.head]
     ) async throws(RBDError) -> [Range<UInt64>] {
         let (layout, size) = (info.header.layout, largestSize(of: info))
@@ -49,23 +47,23 @@ extension Images {
         guard count > Self.listingThreshold else { return whole }
         // This also applies if only a snapshot still shows a parent.
         if !ownOnly, !header.parents.isEmpty { return whole }
-        let images = try await usingDataPool(header, info.name)
+        let data = DataObjects(try await store.usingDataPool(header, info.name))
         let queries = count * UInt64(snaps.count)
-        guard try await images.isListingWorthwhile(queries, header.objectPrefix + ".", info.name) else {
+        guard try await data.isListingWorthwhile(queries, header.objectPrefix + ".", info.name) else {
             return whole
         }
         var numbers: [UInt64] = []
-        for snap in snaps { numbers += try await images.listObjectNumbers(of: info, at: snap) }
+        for snap in snaps { numbers += try await data.listObjectNumbers(of: info, at: snap) }
         return Self.contiguousRanges(of: numbers, below: count)
     }
 
     /// The numbers of the objects that an image has now; nil if discarding all possible ones is less work than listing them.
     package func objectsToDiscard(of info: ImageInfo) async throws(RBDError) -> [UInt64]? {
-        guard let header = try await header(of: info.id, info.name) else { return nil }
-        let images = try await usingDataPool(header, info.name)
+        guard let header = try await store.header(of: info.id, info.name) else { return nil }
+        let data = DataObjects(try await store.usingDataPool(header, info.name))
         let queries = header.objectCount * Self.discardCost
-        guard try await images.isListingWorthwhile(queries, header.objectPrefix + ".", info.name) else { return nil }
-        return try await images.listObjectNumbers(of: info, at: .head)
+        guard try await data.isListingWorthwhile(queries, header.objectPrefix + ".", info.name) else { return nil }
+        return try await data.listObjectNumbers(of: info, at: .head)
     }
 
     /// The maximum number of objects of an image, now or at any snapshot.
@@ -87,8 +85,8 @@ extension Images {
     /// listing covers.
     func isListingWorthwhile(_ queries: UInt64, _ prefix: String, _ name: Name) async throws(RBDError) -> Bool {
         let first: ObjectListing
-        do { first = try await pool.list(from: ListingPosition(0), prefix: Bytes(prefix)) } catch {
-            throw RBDError(error, displayName(name))
+        do { first = try await store.pool.list(from: ListingPosition(0), prefix: Bytes(prefix)) } catch {
+            throw RBDError(error, store.displayName(name))
         }
         guard let next = first.next else { return true }
         return (1 << 32) / max(1, UInt64(next.reversedHash)) < queries / Self.listingCost
@@ -96,8 +94,7 @@ extension Images {
 
     /// The numbers of the objects that an image has at a snapshot, or now.
     func listObjectNumbers(of info: ImageInfo, at snap: SnapID) async throws(RBDError) -> [UInt64] {
-        let parts: [ClosedRange<UInt32>]
-        do { parts = try await pool.parts() } catch { throw RBDError(error, displayName(info.name)) }
+        let parts = try await parts(info.name)
         let (prefix, name) = (info.header.objectPrefix, info.name)
         return try await parts.concurrentMap { part async throws(RBDError) -> [UInt64] in
             let bytes = Array(prefix.utf8)

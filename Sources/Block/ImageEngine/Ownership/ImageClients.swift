@@ -3,25 +3,37 @@ import RADOS
 import Storage
 import Wire
 
-/// The clients that may still write to an image. A client whose watch has expired may only have been suspended, with
-/// requests in transit. So the header names the client instance of each session that was not closed, whether its watch
-/// is still valid or not.
-extension Images {
-    package struct OpenHandle: Sendable {
-        package var key: Bytes
-        package var record: OpenHandleRecord
-        /// The watch with which the client opened the image; nil once it has expired.
-        package var watcher: Watcher?
+/// A session that the header of an image records.
+package struct OpenHandle: Sendable {
+    package var key: Bytes
+    package var record: OpenHandleRecord
+    /// The watch with which the client opened the image; nil once it has expired.
+    package var watcher: Watcher?
 
-        package var client: UInt64 { record.client }
-        package var mayHaveWritten: Bool { record.mayHaveWritten }
-        package var isOfCeph: Bool { record.isOfCeph }
-        /// The users of the image through this session.
-        var peers: [String] { isOfCeph ? [] : record.peers }
-
-        /// False for a Ceph client that must own the image before it writes. An owner is blocklisted separately.
-        func needsBlocklisting(of header: ImageHeader) -> Bool { !isOfCeph || !header.hasExclusiveLock }
+    init(_ entry: KeyValue, among watchers: [Watcher]) throws(WireError) {
+        let record = try OpenHandleRecord(decoding: entry.value)
+        (key, self.record) = (entry.key, record)
+        watcher = watchers.first { $0.client == record.client && ImageNaming.openHandleKey($0.cookie) == entry.key }
     }
+
+    package var client: UInt64 { record.client }
+    package var mayHaveWritten: Bool { record.mayHaveWritten }
+    package var isOfCeph: Bool { record.isOfCeph }
+    /// The users of the image through this session.
+    var peers: [String] { isOfCeph ? [] : record.peers }
+
+    /// False for a Ceph client that must own the image before it writes. An owner is blocklisted separately.
+    func needsBlocklisting(of header: ImageHeader) -> Bool { !isOfCeph || !header.hasExclusiveLock }
+}
+
+/// Lists, notifies and blocklists the clients of an image.
+///
+/// A client whose watch has expired may only have been suspended, with requests in transit. So the header names the
+/// client instance of each session that was not closed, whether its watch is still valid or not.
+package struct ImageClients: Sendable {
+    package let store: ImageStore
+
+    package init(_ store: ImageStore) { self.store = store }
 
     // MARK: Notifying writers
 
@@ -36,7 +48,7 @@ extension Images {
     ) async throws(RBDError) -> [OpenHandle] {
         var waited = 0
         while true {
-            if let lease { try await renewIfDue(lease, info.name) }
+            try await lease?.renewIfDue(info.name)
             let replies = try await notifyHeaderChanged(of: info)
             let unaware = try await openHandles(of: info).filter(isAwaited).filter {
                 !replies.aware.contains($0.key) && !($0.watcher?.isOfCeph == true && replies.heard.contains($0.key))
@@ -54,7 +66,7 @@ extension Images {
             }
             progress?(UInt64(waited), UInt64(ImageLimits.openersMilliseconds) + 1)
             if replies.haveAllReplied {
-                await pause(.milliseconds(ImageLimits.noticePauseMilliseconds))
+                await store.pause(.milliseconds(ImageLimits.noticePauseMilliseconds))
                 waited += ImageLimits.noticePauseMilliseconds
             } else {
                 waited += ImageLimits.noticeMilliseconds
@@ -82,16 +94,8 @@ extension Images {
         _ id: String, _ name: Name, _ payload: Bytes = ImageNaming.headerChanged, milliseconds: Int
     ) async throws(RBDError) -> NotifyResult {
         let notice = ObjectOperation.notify(payload: payload, timeoutMilliseconds: UInt32(milliseconds))
-        do {
-            let outputs = try await pool.perform([notice], on: ImageNaming.header(id))
-            return try NotifyResult(decoding: outputs.first ?? .empty)
-        } catch let error as RADOSError {
-            throw RBDError(error, displayName(name))
-        } catch {
-            throw RBDError(
-                errno: Errno.inputOutput,
-                "image '\(displayName(name))': the answers of its watchers cannot be read: \(error)"
-            )
+        return try await store.query([notice], on: ImageNaming.header(id), name, "the answers of its watchers") {
+            try NotifyResult(decoding: $0.first ?? .empty)
         }
     }
 
@@ -103,9 +107,18 @@ extension Images {
         async throws(RBDError)
     {
         for client in Set(openHandles.filter { $0.needsBlocklisting(of: info.header) }.map(\.client)).sorted() {
-            try await renewIfDue(lease, info.name)
+            try await lease.renewIfDue(info.name)
             try await blocklist(client, by: lease.client, info.name)
         }
+    }
+
+    /// Blocklists a client instance, unless it is our own (`own`).
+    package func blocklist(_ client: UInt64, by own: UInt64, _ name: Name) async throws(RBDError) {
+        // This client's earlier requests execute before its new ones anyway.
+        guard client != own else { return }
+        do {
+            try await store.pool.blocklist(client, seconds: ImageLimits.exclusionSeconds)
+        } catch { throw RBDError(error, store.displayName(name)) }
     }
 
     /// Like `blocklist`, for a command that only needs the requests in transit to end. Gateways then open the image again by
@@ -119,16 +132,13 @@ extension Images {
 
     /// Marks the records of sessions that are about to be blocklisted.
     package func allowReopening(_ openHandles: [OpenHandle], of info: ImageInfo) async throws(RBDError) {
-        let isAllowed = await pool.level.supports(.reopenedSessions)
+        let isAllowed = await store.pool.level.supports(.reopenedSessions)
         for handle in openHandles where isAllowed && !handle.isOfCeph && !handle.record.mayReopen {
-            guard await !pool.isBlocklisted(handle.client) else { continue }
+            guard await !store.pool.isBlocklisted(handle.client) else { continue }
             var record = handle.record
             record.mayReopen = true
-            let steps: [ObjectOperation] = [
-                .compareOmap(key: handle.key, expected: handle.record.encoded),
-                .setOmap(entries: [KeyValue(handle.key, record.encoded)]),
-            ]
-            _ = try await performGuarded(steps, on: ImageNaming.header(info.id), info.name)
+            let steps: [ObjectOperation] = .swap(handle.key, from: handle.record.encoded, to: record.encoded)
+            _ = try await store.performGuarded(steps, on: info.headerObject, info.name)
         }
     }
 
@@ -144,8 +154,8 @@ extension Images {
         for handle in excess where handle.needsBlocklisting(of: info.header) {
             try await blocklist(handle.client, by: client, info.name)
         }
-        _ = try await performGuarded(
-            [.assertExists, .removeOmap(keys: excess.map(\.key))], on: ImageNaming.header(info.id), info.name)
+        _ = try await store.performGuarded(
+            [.assertExists, .removeOmap(keys: excess.map(\.key))], on: info.headerObject, info.name)
     }
 
     // MARK: Listing open handles
@@ -156,9 +166,22 @@ extension Images {
     }
 
     package func openHandles(ofHeader id: String, _ name: Name) async throws(RBDError) -> [OpenHandle] {
-        var openHandles: [OpenHandle] = []
-        while try await addOpenHandles(ofHeader: id, name, to: &openHandles) {}
-        return openHandles
+        var (handles, next): ([OpenHandle], Bytes?) = ([], .empty)
+        while let after = next {
+            // One request reads both, so that a client that closes the image in between is not mistaken for dead.
+            let steps: [ObjectOperation] = [
+                .listOmap(after: after, prefix: ImageNaming.openHandlePrefix, limit: ImageLimits.listing),
+                .listWatchers,
+            ]
+            next = try await store.query(steps, on: ImageNaming.header(id), name, "the list of its clients") {
+                outputs in
+                guard outputs.count == 2 else { throw WireError("an answer is missing") }
+                let (page, watchers) = (try OmapPage(decoding: outputs[0]), try [Watcher](decoding: outputs[1]))
+                for entry in page.entries { handles.append(try OpenHandle(entry, among: watchers)) }
+                return page.continuation
+            }
+        }
+        return handles
     }
 
     /// True if the session with this cookie is the one that replies for all gateways that share the image.
@@ -167,43 +190,33 @@ extension Images {
         return sharers.compactMap(\.watcher).first?.cookie == cookie
     }
 
-    /// Appends the next page of open handles. True if there may be more.
-    private func addOpenHandles(ofHeader id: String, _ name: Name, to openHandles: inout [OpenHandle])
-        async throws(RBDError)
-        -> Bool
+    /// True for a command or CSI driver of this host whose process has ended.
+    package static func hasEnded(command name: String) -> Bool {
+        (name.hasPrefix("admin@") || name.hasPrefix("csi@")) && ClientName.hasEnded(name)
+    }
+
+    /// The watchers of an image that must be waited for. Killed commands are blocklisted and left out, so that nobody
+    /// waits for their watches to expire.
+    package func liveWatchers(_ watchers: [Watcher], ofHeader id: String, _ name: Name) async throws(RBDError)
+        -> [Watcher]
     {
-        let after = openHandles.last?.key ?? .empty
-        do {
-            // One request reads both, so that a client that closes the image in between is not mistaken for dead.
-            let outputs = try await pool.perform(
-                [
-                    .listOmap(after: after, prefix: ImageNaming.openHandlePrefix, limit: ImageLimits.listing),
-                    .listWatchers,
-                ], on: ImageNaming.header(id))
-            guard outputs.count == 2 else { throw WireError("an answer is missing") }
-            var reader = ByteReader(outputs[0])
-            let entries = try reader.readArray(atMost: Int(ImageLimits.listing)) { r throws(WireError) in
-                try KeyValue(from: &r)
-            }
-            let hasMore = try reader.readBool()
-            reader = ByteReader(outputs[1])
-            let watchers = try reader.readArray(atMost: OperationLimits.watchers) { r throws(WireError) in
-                try Watcher(from: &r)
-            }
-            for entry in entries {
-                let record = try OpenHandleRecord(decoding: entry.value)
-                let watcher = watchers.first {
-                    $0.client == record.client && ImageNaming.openHandleKey($0.cookie) == entry.key
-                }
-                openHandles.append(OpenHandle(key: entry.key, record: record, watcher: watcher))
-            }
-            return hasMore
-        } catch let error as RADOSError {
-            throw RBDError(error, displayName(name))
-        } catch {
-            throw RBDError(
-                errno: Errno.inputOutput,
-                "image '\(displayName(name))': the list of its clients cannot be read: \(error)")
+        let ended = watchers.filter { store.hasEnded($0.name) }
+        guard !ended.isEmpty else { return watchers }
+        // A watcher that answers is alive, whatever its name says.
+        let silent = try await notify(id, name, milliseconds: ImageLimits.endedNoticeMilliseconds).missed
+        var living = watchers
+        for client in Set(ended.map(\.client)).sorted() where silent.contains(where: { $0.client == client }) {
+            // A client without permission to blocklist must wait for the watch to expire.
+            let isBlocklisted: Void? = try? await store.pool.blocklist(
+                client, seconds: ImageLimits.endedExclusionSeconds)
+            guard isBlocklisted != nil else { continue }
+            // Remove the dead client's open-handle records. Otherwise, the next takeover would blocklist that client
+            // again, for much longer.
+            let keys = ended.filter { $0.client == client }.map { ImageNaming.openHandleKey($0.cookie) }
+            _ = try await store.performGuarded(
+                [.assertExists, .removeOmap(keys: keys)], on: ImageNaming.header(id), name)
+            living.removeAll { $0.client == client }
         }
+        return living
     }
 }

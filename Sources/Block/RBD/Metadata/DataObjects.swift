@@ -3,7 +3,13 @@ import RADOS
 import Tasks
 import Wire
 
-extension Images {
+/// Lists, measures and removes the data objects of images. Methods that take a prefix need a store with access to the
+/// data pool (`usingDataPool`).
+package struct DataObjects: Sendable {
+    let store: ImageStore
+
+    package init(_ store: ImageStore) { self.store = store }
+
     /// Removes the data objects that exist, or those with certain numbers. The placement groups are asked which objects
     /// exist, so the cost depends on the amount of data and not on the size of the image. Parts of the pool are
     /// processed in parallel. Stops when the lease, if there is one, is lost.
@@ -15,9 +21,14 @@ extension Images {
         try await forEachPart(name, progress) { part throws(RBDError) in
             try await forEachObject(prefix: prefix, in: part, name, lease) { object throws(RBDError) in
                 guard let number = ImageNaming.number(of: object, prefix: bytes), isWanted(number) else { return }
-                try await removeObject(object, name, in: SnapshotScope(context: context))
+                try await store.removeObject(object, name, in: SnapshotScope(context: context))
             }
         }
+    }
+
+    /// The hash ranges in which the pool is listed.
+    func parts(_ name: Name) async throws(RBDError) -> [ClosedRange<UInt32>] {
+        do { return try await store.pool.parts() } catch { throw RBDError(error, store.displayName(name)) }
     }
 
     /// Processes all parts of the pool, several in parallel. While PGs are being split or merged, some objects may be
@@ -26,8 +37,7 @@ extension Images {
         _ name: Name, _ progress: Progress?,
         _ body: @escaping @Sendable (ClosedRange<UInt32>) async throws(RBDError) -> Void
     ) async throws(RBDError) {
-        let parts: [ClosedRange<UInt32>]
-        do { parts = try await pool.parts() } catch { throw RBDError(error, displayName(name)) }
+        let parts = try await parts(name)
         _ = try await parts.concurrentMap(progress: { progress?(UInt64($0), UInt64(parts.count) + 1) }, body)
     }
 
@@ -38,7 +48,7 @@ extension Images {
     ) async throws(RBDError) {
         try await forEachListing(prefix: prefix + ".", in: span, name, lease, at: snap) { names throws(RBDError) in
             for object in names {
-                if let lease { try await renewIfDue(lease, name) }
+                try await lease?.renewIfDue()
                 try await body(object)
             }
         }
@@ -53,12 +63,18 @@ extension Images {
         var next: ListingPosition? = ListingPosition(span.lowerBound)
         while let position = next, span.contains(position.reversedHash) {
             let part: ObjectListing
-            if let lease { try await renewIfDue(lease, name) }
-            do { part = try await pool.list(from: position, prefix: Bytes(prefix), at: snap) } catch {
-                throw RBDError(error, displayName(name))
+            try await lease?.renewIfDue()
+            do { part = try await store.pool.list(from: position, prefix: Bytes(prefix), at: snap) } catch {
+                throw RBDError(error, store.displayName(name))
             }
             try await body(part.names)
             next = part.next
         }
+    }
+
+    /// Removes all data of an image. If its pool does not exist any more, the data is gone already.
+    func removeData(of header: ImageHeader, _ name: Name, _ progress: Progress?) async throws(RBDError) {
+        guard let data = try await store.usingDataPoolIfItExists(header, name) else { return }
+        try await DataObjects(data).removeDataObjects(prefix: header.objectPrefix, name, nil, progress)
     }
 }

@@ -14,11 +14,9 @@ public struct ImageUsage: Hashable, Sendable {
     public var used: UInt64
 }
 
-extension Images {
-    /// The space that an image takes at `pointsInTime`, oldest first, where nil is the image itself. Each result counts the
-    /// data that was not there at the previous moment. The first counts the data that `since` did not have, or all
-    /// data. With a `census` of all images, no image is asked for objects that it does not have.
-    public func usage(
+extension DataObjects {
+    /// The space that an image takes at `pointsInTime`, oldest first, where nil is the image itself.
+    package func usage(
         of info: ImageInfo, at pointsInTime: [ImageSnapshot?], since: ImageSnapshot? = nil, census: ObjectCensus? = nil,
         progress: Progress? = nil
     ) async throws(RBDError) -> [ImageUsage] {
@@ -35,12 +33,12 @@ extension Images {
                 $0..<min($0 + piece, range.upperBound)
             }
         }
-        let images = try await usingDataPool(info.header, info.name)
+        let data = DataObjects(try await store.usingDataPool(info.header, info.name))
         let counted = try await pieces.concurrentMap(progress: { progress?(UInt64($0), UInt64(pieces.count)) }) {
             objects async throws(RBDError) -> [UInt64] in
             var sums = [UInt64](repeating: 0, count: snaps.count)
             for object in objects {
-                let used = try await images.usage(ofObject: object, info, at: snaps, since: since?.id)
+                let used = try await data.usage(ofObject: object, info, at: snaps, since: since?.id)
                 for index in sums.indices { sums[index] += used[index] }
             }
             return sums
@@ -85,30 +83,18 @@ extension Images {
     func readDataExtents(_ object: ObjectName, _ info: ImageInfo, at snap: SnapID) async throws(RBDError) -> [Range<
         UInt64
     >] {
-        do {
-            let step = ObjectExtents.get(offset: 0, length: info.header.objectSize)
-            return try ObjectExtents.decode(
-                try await pool.perform([.assertExists, step], on: object, in: SnapshotScope(snap: snap)).last ?? .empty)
-        } catch let error as RADOSError {
-            if error.errno == Errno.noEntry, error.isAnswer { return [] }
-            throw RBDError(error, displayName(info.name))
-        } catch {
-            throw RBDError(
-                errno: Errno.inputOutput, "image '\(displayName(info.name))': its extents cannot be read: \(error)")
-        }
+        let steps = [.assertExists, ObjectExtents.get(offset: 0, length: info.header.objectSize)]
+        return try await store.queryIfExists(steps, on: object, in: SnapshotScope(snap: snap), info.name, "its extents")
+        {
+            try ObjectExtents.decode($0.last ?? .empty)
+        } ?? []
     }
 
     private func listObjectVersions(_ object: ObjectName, _ info: ImageInfo) async throws(RBDError) -> ObjectSnapshots?
     {
-        do {
-            var reader = ByteReader(try await pool.perform([.listSnaps], on: object).first ?? .empty)
+        try await store.queryIfExists([.listSnaps], on: object, info.name, "its versions") { outputs in
+            var reader = ByteReader(outputs.first ?? .empty)
             return try ObjectSnapshots(from: &reader)
-        } catch let error as RADOSError {
-            if error.errno == Errno.noEntry, error.isAnswer { return nil }
-            throw RBDError(error, displayName(info.name))
-        } catch {
-            throw RBDError(
-                errno: Errno.inputOutput, "image '\(displayName(info.name))': its versions cannot be read: \(error)")
         }
     }
 }

@@ -68,63 +68,63 @@ package struct FormerName: Hashable, Sendable {
     }
 }
 
-extension Images {
-    typealias FoundFormerName = (images: Images, info: ImageInfo, name: FormerName)
+/// Reserves the names under which clients know renamed images, and releases them. See `FormerName`.
+package struct FormerNames: Sendable {
+    let store: ImageStore
+
+    package init(_ store: ImageStore) { self.store = store }
+
+    typealias FoundFormerName = (store: ImageStore, info: ImageInfo, name: FormerName)
 
     /// The former names in an image's header.
     func formerNames(ofHeader id: String, _ name: Name) async throws(RBDError) -> [FormerName] {
-        try await entries(of: ImageNaming.header(id), prefix: FormerName.prefix, "image '\(displayName(name))'") {
+        try await store.entries(
+            of: ImageNaming.header(id), prefix: FormerName.prefix, "image '\(store.displayName(name))'"
+        ) {
             entry throws(WireError) in try FormerName(entry)
         }
     }
 
-    /// The former names under which an image was opened, by watch cookie.
-    public func formerNames(of info: ImageInfo) async throws(RBDError) -> [UInt64: [Name]] {
-        var found: [UInt64: [Name]] = [:]
-        for former in try await formerNames(ofHeader: info.id, info.name) {
-            for use in former.uses { found[use.cookie, default: []].append(former.name) }
-        }
-        return found
-    }
-
-    /// The image that had this name, if its clients may still reconnect under it. Nil for any other name.
-    public func image(formerlyCalled name: Name) async throws(RBDError) -> (images: Images, info: ImageInfo)? {
+    /// The image that had this name, if its clients may still reconnect under it.
+    package func image(formerlyCalled name: Name) async throws(RBDError) -> (store: ImageStore, info: ImageInfo)? {
         guard let (there, info, _) = try await findByFormerName(name) else { return nil }
         return (there, info)
     }
 
     private func findByFormerName(_ name: Name) async throws(RBDError) -> FoundFormerName? {
-        guard let claim = try await storedClaim(name), claim.isRenaming, try await self.name(of: claim.id) != name
+        guard let claim = try await store.storedClaim(name), claim.isRenaming,
+            try await store.name(of: claim.id) != name
         else {
             return nil
         }
-        var place = ImagePlace(pool: pool.id, namespace: pool.namespace, id: claim.id)
-        if try await header(of: claim.id, name) == nil {
-            guard let next = try await self.newLocation(afterMigrationOf: claim.id) else { return nil }
+        var place = ImagePlace(claim.id, in: store)
+        if try await store.header(of: claim.id, name) == nil {
+            guard let next = try await store.newLocation(afterMigrationOf: claim.id) else { return nil }
             place = next
         }
         // No client comes back to an image that is in the trash, or was never complete.
-        guard let (there, info) = try await image(at: place), try await there.name(of: info.id) != nil,
+        guard let (there, info) = try await store.image(at: place), try await there.name(of: info.id) != nil,
             !info.header.isBeingRemoved
         else { return nil }
-        let key = FormerName(pool: pool.id, namespace: pool.namespace, name: name).key
-        let found = try await there.formerNames(ofHeader: info.id, info.name).first { $0.key == key }
+        let key = FormerName(pool: store.pool.id, namespace: store.pool.namespace, name: name).key
+        let found = try await FormerNames(there).formerNames(ofHeader: info.id, info.name).first { $0.key == key }
         return found.map { (there, info, $0) }
     }
 
     /// The sessions of an image that are not commands. Their clients reconnect with the name that they know.
     private func persistentSessions(_ info: ImageInfo) async throws(RBDError) -> [Watcher] {
-        try await liveWatchers(try await watchers(of: info), ofHeader: info.id, info.name).filter {
-            !$0.name.hasPrefix("admin@")
-        }
+        try await ImageClients(store).liveWatchers(try await store.watchers(of: info), ofHeader: info.id, info.name)
+            .filter {
+                !$0.name.hasPrefix("admin@")
+            }
     }
 
     /// The header entry that reserves the old name of a renamed image for the clients that use it. Nil if there are
     /// none. `own` is the watch of the client that renames the image.
     package func reservation(
-        of name: Name, for info: ImageInfo, in place: Images, but own: UInt64? = nil
+        of name: Name, for info: ImageInfo, in place: ImageStore, but own: UInt64? = nil
     ) async throws(RBDError) -> KeyValue? {
-        guard await pool.level.supports(.formerImageNames) else { return nil }
+        guard await store.pool.level.supports(.formerImageNames) else { return nil }
         // An entry for this very name was left by an interrupted command.
         let key = FormerName(pool: place.pool.id, namespace: place.pool.namespace, name: name).key
         let others = try await formerNames(ofHeader: info.id, info.name).filter { $0.key != key }
@@ -133,7 +133,7 @@ extension Images {
         var uses = watchers.map(\.cookie).filter { $0 != own && !known.contains($0) }.map { FormerName.Use(cookie: $0) }
         // The gateway of a client may just be restarting.
         if let owner = info.header.owner, !owner.seat.isEmpty, owner.leftAt != 0,
-            UInt64(now().seconds) < owner.leftAt + OwnershipLimits.returnSeconds,
+            UInt64(store.now().seconds) < owner.leftAt + OwnershipLimits.returnSeconds,
             !watchers.contains(where: { $0.client == owner.client })
         {
             uses.append(.init(cookie: owner.client, goneAt: owner.leftAt))
@@ -144,54 +144,50 @@ extension Images {
     }
 
     /// Records that a session knows the image by a former name.
-    public func note(_ cookie: UInt64, asUserOf name: Name) async throws(RBDError) {
+    package func note(_ cookie: UInt64, asUserOf name: Name) async throws(RBDError) {
         for _ in 0..<ImageLimits.attempts {
             guard let (there, info, former) = try await findByFormerName(name) else { return }
             // This session replaces those of clients that had disconnected.
-            let others = try await there.persistentSessions(info).map(\.cookie).filter { $0 != cookie }
+            let others = try await FormerNames(there).persistentSessions(info).map(\.cookie).filter { $0 != cookie }
             var next = former
             next.uses = former.uses.filter { others.contains($0.cookie) }.suffix(OperationLimits.watchers - 1)
             next.uses.append(.init(cookie: cookie))
-            if try await there.replace(former, with: next, inHeader: info.id) { return }
+            if try await FormerNames(there).replace(former, with: next, inHeader: info.id) { return }
         }
     }
 
     /// Releases the names reserved by a session that has ended permanently.
-    public func forget(_ cookie: UInt64, ofHeader id: String, _ name: Name) async throws(RBDError) {
+    package func forget(_ cookie: UInt64, ofHeader id: String, _ name: Name) async throws(RBDError) {
         for former in try await formerNames(ofHeader: id, name)
         where former.uses.contains(where: { $0.cookie == cookie }) {
             var next = former
             next.uses.removeAll { $0.cookie == cookie }
             guard try await replace(former, with: next, inHeader: id), next.uses.isEmpty else { continue }
-            let there: Images
-            do { there = try await images(in: former.pool, former.namespace) } catch { continue }
-            try await there.clearStaleName(former.name)
+            guard let there = try? await store.neighbour(former.pool, former.namespace) else { continue }
+            try await FormerNames(there).clearStaleName(former.name)
         }
     }
 
     private func replace(
         _ old: FormerName, with new: FormerName, inHeader id: String
     ) async throws(RBDError) -> Bool {
-        try await performGuarded(
-            [
-                .assertExists, .compareOmap(key: old.key, expected: old.value),
-                .setOmap(entries: [KeyValue(old.key, new.value)]),
-            ], on: ImageNaming.header(id), Name(id))
+        try await store.performGuarded(
+            .swap(old.key, from: old.value, to: new.value, after: [.assertExists]), on: ImageNaming.header(id), Name(id)
+        )
     }
 
     /// Removes the former names of an image that is being removed.
     package func clearFormerNames(of id: String, _ name: Name) async throws(RBDError) {
         for former in try await formerNames(ofHeader: id, name) {
-            let there: Images
-            do { there = try await images(in: former.pool, former.namespace) } catch { continue }
+            guard let there = try? await store.neighbour(former.pool, former.namespace) else { continue }
             guard let claim = try await there.storedClaim(former.name), claim.isRenaming else { continue }
             // Check that the name still refers to this image, because it may be reserved for another image's clients by
             // now. Also, an OSD runs this code with its own key. So a header entry alone must not be enough to remove a
             // name in another pool or namespace.
-            let own = ImagePlace(pool: pool.id, namespace: pool.namespace, id: id)
+            let own = ImagePlace(id, in: store)
             let named = ImagePlace(pool: former.pool, namespace: former.namespace, id: claim.id)
             if named != own, try await there.newLocation(afterMigrationOf: claim.id) != own { continue }
-            try await there.removeName(former.name, of: claim.id)
+            try await FormerNames(there).removeName(former.name, of: claim.id)
         }
     }
 
@@ -203,15 +199,15 @@ extension Images {
         guard let (there, info, former) = found else { return }
         _ = try await there.performGuarded(
             [.assertExists, .compareOmap(key: former.key, expected: former.value), .removeOmap(keys: [former.key])],
-            on: ImageNaming.header(info.id), info.name)
+            on: info.headerObject, info.name)
     }
 
     /// Throws EBUSY if clients might still reconnect under a former name, and lists them in the message.
     @discardableResult
     func requireUnreserved(_ name: Name) async throws(RBDError) -> FoundFormerName? {
         guard let (there, info, former) = try await findByFormerName(name) else { return nil }
-        let now = UInt64(now().seconds)
-        let watchers = try await there.persistentSessions(info)
+        let now = UInt64(store.now().seconds)
+        let watchers = try await FormerNames(there).persistentSessions(info)
         var next = former
         next.uses = former.uses.compactMap { use in
             if watchers.contains(where: { $0.cookie == use.cookie }) { return .init(cookie: use.cookie) }
@@ -219,22 +215,47 @@ extension Images {
             return now < use.goneAt + OwnershipLimits.returnSeconds ? use : nil
         }
         guard !next.uses.isEmpty else { return (there, info, former) }
-        if next != former { _ = try await there.replace(former, with: next, inHeader: info.id) }
+        if next != former { _ = try await FormerNames(there).replace(former, with: next, inHeader: info.id) }
         let users = watchers.filter { watcher in next.uses.contains { $0.cookie == watcher.cookie } }
         let new = there.displayName(info.name)
         if !users.isEmpty {
             throw RBDError(
                 errno: Errno.busy,
-                "'\(displayName(name))' was the name of image '\(new)', and "
-                    + "\(await there.describeWatchers(users, ofHeader: info.id, info.name)) still uses it by that "
+                "'\(store.displayName(name))' was the name of image '\(new)', and "
+                    + "\(await ImageClients(there).describeWatchers(users, ofHeader: info.id, info.name)) still uses it by that "
                     + "name: close it there, or choose another name"
             )
         }
         let left = next.uses.map { $0.goneAt + OwnershipLimits.returnSeconds - min(now, $0.goneAt) }.max() ?? 0
         throw RBDError(
             errno: Errno.busy,
-            "'\(displayName(name))' was the name of image '\(new)', and a client that used this name was "
+            "'\(store.displayName(name))' was the name of image '\(new)', and a client that used this name was "
                 + "disconnected and may reconnect: try again in \(min(left, OwnershipLimits.returnSeconds)) seconds, "
                 + "or choose another name")
+    }
+
+    /// Removes a marked name that the image does not have any more.
+    package func removeName(_ name: Name, of id: String) async throws(RBDError) {
+        let steps: [ObjectOperation] = [
+            .compareOmap(key: ImageNaming.claimedID, expected: Bytes(id)),
+            .compareOmap(key: ImageNaming.renaming, expected: Bytes("1")), .remove,
+        ]
+        _ = try await store.performGuarded(steps, on: ImageNaming.idObject(name), name)
+    }
+
+    /// Removes a name that an interrupted command has left without an image. Throws EBUSY while that command is alive,
+    /// or while a client uses an image under this name.
+    package func clearStaleName(_ name: Name) async throws(RBDError) {
+        guard let claim = try await store.storedClaim(name), claim.isRenaming,
+            try await store.name(of: claim.id) != name
+        else { return }
+        try await requireUnreserved(name)
+        guard let header = try await store.header(of: claim.id, name), !header.isBeingRemoved else {
+            return try await releaseFormerName(name, of: claim.id)
+        }
+        try await store.withLease(on: ImageInfo(name: name, id: claim.id, header: header)) { lease throws(RBDError) in
+            // The command that left the name behind has ended, or is blocklisted now.
+            if try await store.name(of: claim.id) != name { try await releaseFormerName(name, of: claim.id) }
+        }
     }
 }
