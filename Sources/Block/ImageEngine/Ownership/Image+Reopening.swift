@@ -28,7 +28,9 @@ extension Image {
     package func failReopening() {
         mayReopen = false
         tracker.cancelReopening()
-        let waiting = parked.take(.handover)
+        var waiting = parked.take(.handover)
+        // A vote during the reopening may have been the last one. Then `renewPermit` no longer runs to fail these.
+        if !permit.isChecked { waiting += parked.take(.vote) + parked.take(.acknowledgement) }
         handleBlocklisting()
         for request in waiting { request.fail(Errno.blocklisted) }
     }
