@@ -6,7 +6,7 @@ import Wire
 /// An entity with its capabilities, as arguments of `auth` commands.
 struct EntityWithCapabilities: ParsableArguments, CommandArguments {
     /// The capabilities by service. Each travels as an argument of its own.
-    struct Grants: WireValue, Decodable {
+    struct Grants: ArgumentValue, Decodable {
         /// The name of the service follows it.
         static let prefix = "caps "
         var byService: [String: String] = [:]

@@ -3,7 +3,7 @@ import Protocol
 
 /// The arguments of a command, as properties. A client encodes them into a request, and the monitor decodes them once.
 ///
-/// Each stored property is a `WireValue` or a group of further arguments. On the wire, a value has the name of its
+/// Each stored property is a `ArgumentValue` or a group of further arguments. On the wire, a value has the name of its
 /// property in snake case, unless `wire` or `WireField.common` gives another. A property without a wrapper of the
 /// argument parser is not on the command line.
 package protocol CommandArguments: Decodable, SendableMetatype {
@@ -34,7 +34,7 @@ extension CommandArguments {
             let field = Self.field(ofProperty: label)
             if let group = value as? any CommandArguments {
                 found.merge(try group.arguments) { $1 }
-            } else if field.rule != .unsent, let text = (value as? any WireValue)?.encoded(as: field) {
+            } else if field.rule != .unsent, let text = (value as? any ArgumentValue)?.encoded(as: field) {
                 found[field.name] = text
             }
         }
@@ -81,7 +81,7 @@ private struct RequestDecoder<Arguments: CommandArguments>: Decoder {
             let value: Any =
                 switch T.self {
                 case let group as any CommandArguments.Type: try group.init(request)
-                case let type as any WireValue.Type: try type.decoded(from: argument)
+                case let type as any ArgumentValue.Type: try type.decoded(from: argument)
                 default: throw Unsupported()
                 }
             guard let value = value as? T else { throw Unsupported() }

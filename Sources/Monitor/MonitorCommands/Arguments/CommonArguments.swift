@@ -4,7 +4,12 @@ import Glibc
 import Wire
 
 /// The word after some commands that asks for all details.
-enum Detail: String, ExpressibleByArgument, CaseIterable, WireValue { case detail }
+enum Detail: String, ExpressibleByArgument, CaseIterable, ArgumentValue {
+    case detail
+
+    /// Programs may send any text.
+    static func decoded(from argument: ReceivedArgument) -> Self { .detail }
+}
 
 /// The program that has sent a command. It names itself only if the output format depends on it.
 package struct Caller: CommandArguments {
@@ -22,7 +27,7 @@ package struct Caller: CommandArguments {
 }
 
 /// The input file of a command. It travels beside the arguments.
-struct CommandInput: WireValue, Decodable {
+struct CommandInput: ArgumentValue, Decodable {
     private enum CodingKeys: CodingKey {}
 
     /// Empty if there is no file.

@@ -3,7 +3,7 @@ import Glibc
 import Wire
 
 /// An integer argument. The monitor checks it when it is used, because its range may depend on the cluster.
-struct NumberArgument<Value: FixedWidthInteger & Sendable>: ExpressibleByArgument, WireValue, Decodable {
+struct NumberArgument<Value: FixedWidthInteger & Sendable>: ExpressibleByArgument, ArgumentValue, Decodable {
     private(set) var text: String
     /// The name on the wire, for messages.
     private var name = ""

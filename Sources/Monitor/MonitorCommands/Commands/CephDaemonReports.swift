@@ -264,7 +264,7 @@ package enum CephDaemonReports {
 
     struct Nodes: ClusterCommand, ReportHandler {
         static let entry = CommandEntry("node ls", "Show which daemons run on which host.")
-        enum DaemonType: String, ExpressibleByArgument, CaseIterable, WireValue { case all, osd, mon, mds, mgr }
+        enum DaemonType: String, ExpressibleByArgument, CaseIterable, ArgumentValue { case all, osd, mon, mds, mgr }
         @Argument(help: "Only one type of daemons.") var sort: DaemonType?
         static let wire: WireFields = ["sort": "type"]
 

@@ -7,7 +7,7 @@ import Wire
 /// The machine-readable output of `pg …`: PGs, OSDs and pools, with the fields that Ceph's tools expect.
 enum CephPGReports {
     /// The parts of `pg dump` that can be requested.
-    enum Part: String, ExpressibleByArgument, CaseIterable, WireValue {
+    enum Part: String, ExpressibleByArgument, CaseIterable, ArgumentValue {
         case all, summary, sum, delta, pools, osds, pgs
         case brief = "pgs_brief"
     }

@@ -56,7 +56,7 @@ enum FlagCommands {
         typealias Handler = UnsetFlag
         static let entry = CommandEntry(
             "osd pool unset", "The same as `osd unset noautoscale`.", wireCommand: "osd unset")
-        enum FlagName: String, CaseIterable, ExpressibleByArgument, WireValue { case noautoscale }
+        enum FlagName: String, CaseIterable, ExpressibleByArgument, ArgumentValue { case noautoscale }
         @Argument(help: "noautoscale.") var flag: FlagName
         static let wire: WireFields = ["flag": "key"]
     }

@@ -48,7 +48,7 @@ enum HierarchyCommands {
     }
 
     /// States by which OSDs can be selected.
-    enum OSDState: String, ExpressibleByArgument, CaseIterable, WireValue {
+    enum OSDState: String, ExpressibleByArgument, CaseIterable, ArgumentValue {
         case up, down, `in`, out, destroyed
 
         func matches(_ node: OSDTree.Node) -> Bool {

@@ -35,7 +35,7 @@ enum MirrorCommands {
 
     /// A call of the voter. The words of the command say which request the input has.
     private struct Call: CommandArguments {
-        struct Words: WireValue, Decodable {
+        struct Words: ArgumentValue, Decodable {
             let text: String
 
             static func decoded(from argument: ReceivedArgument) -> Self {

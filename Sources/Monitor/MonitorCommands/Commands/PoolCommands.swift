@@ -37,11 +37,14 @@ enum PoolCommands {
         @Option(help: "The expected share of the cluster, for automatic pg_num.") var targetSizeRatio: String?
         var poolType: String?
         var erasureCodeProfile: String?
-        static let wire: WireFields = ["name": "pool", "words": .unsent]
+        /// Programs may send any value of the pool's variable.
+        var bulkValue: String?
+        static let wire: WireFields = ["name": "pool", "words": .unsent, "bulk": .unsent, "bulkValue": "bulk"]
 
         var arguments: [String: String] {
             get throws {
                 var (sent, new) = (self, try NewPoolArguments(words))
+                sent.bulkValue = bulk ? "true" : nil
                 try new.addOptions(groupCount: pgNum, rule: rule)
                 (sent.pgNum, sent.rule, sent.poolType, sent.erasureCodeProfile) = (
                     new.groupCount, new.rule, new.type, new.profile
@@ -151,6 +154,7 @@ enum PoolCommands {
 
         func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
             if let key, key == "noautoscale" { return try FlagCommands.set(key, &draft) }
+            guard !name.isEmpty else { throw .missing("pool") }
             var pool = try draft.map.existingPool(name)
             let before = pool
             guard let variable, let value else { throw .missing(variable == nil ? "var" : "val") }
@@ -343,6 +347,7 @@ enum PoolCommands {
 
         /// Returns the whole pool, and the client selects the variable to show. Unknown variables are refused here.
         func reply(_ view: ClusterView) throws(CommandFailure) -> PoolReport {
+            guard !name.isEmpty else { throw .missing("pool") }
             let pool = try view.map.existingPool(name)
             let variable = variable ?? "all"
             guard variables.contains(variable) || variable == "all" else { throw unknownVariable(variable) }

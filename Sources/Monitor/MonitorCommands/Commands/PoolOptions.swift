@@ -122,6 +122,7 @@ enum PoolOptions {
             let isSet = view.map.flags.contains(.noAutoscale)
             return CephReport(["noautoscale": isSet] as JSONFields, text: "noautoscale is \(isSet ? "on" : "off")\n")
         }
+        guard !command.name.isEmpty else { throw .missing("pool") }
         let pool = try view.map.existingPool(command.name)
         let variable = command.variable ?? "all"
         let rule = view.map.crush.rule(RuleID(pool.rule))?.name ?? "\(pool.rule)"

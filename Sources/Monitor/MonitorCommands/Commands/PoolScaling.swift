@@ -14,7 +14,7 @@ enum PoolScaling {
     ) throws(CommandFailure) -> String {
         let given = command.autoscaleMode
         let hints = [
-            ("bulk", command.bulk ? "true" : nil), ("pg_num_min", command.pgNumMin), ("pg_num_max", command.pgNumMax),
+            ("bulk", command.bulkValue), ("pg_num_min", command.pgNumMin), ("pg_num_max", command.pgNumMax),
             ("target_size_bytes", command.targetSizeBytes), ("target_size_ratio", command.targetSizeRatio),
         ].compactMap { name, value in value.map { (name: name, value: $0) } }
         guard draft.map.supports(.rebalancing) else {

@@ -36,7 +36,7 @@ enum RuleCommands {
         static let entry = CommandEntry(
             "osd crush rule create-simple", "The same, in the syntax of older Ceph scripts.",
             wireCommand: "osd crush rule create-replicated", isShown: false)
-        enum Mode: String, ExpressibleByArgument, CaseIterable, WireValue { case firstn }
+        enum Mode: String, ExpressibleByArgument, CaseIterable, ArgumentValue { case firstn }
         @Argument(help: "Its name.") var name: String
         @Argument(help: "The bucket below which copies are placed, such as default.") var root: String
         @Argument(help: "The type of buckets that must be different for each copy, such as host.") var type: String

@@ -4,7 +4,7 @@ import Protocol
 import Wire
 
 /// A value that travels as one argument of a command.
-protocol WireValue: SendableMetatype {
+protocol ArgumentValue: SendableMetatype {
     static func decoded(from argument: ReceivedArgument) throws(CommandFailure) -> Self
     /// Nil if the argument is left out.
     func encoded(as field: WireField) -> String?
@@ -27,24 +27,24 @@ struct ReceivedArgument {
     }
 }
 
-extension String: WireValue {
+extension String: ArgumentValue {
     static func decoded(from argument: ReceivedArgument) throws(CommandFailure) -> Self { try argument.checkedText() }
     func encoded(as field: WireField) -> String? { self }
 }
 
-extension Name: WireValue {
+extension Name: ArgumentValue {
     static func decoded(from argument: ReceivedArgument) throws(CommandFailure) -> Self {
         Name(try argument.checkedText())
     }
     func encoded(as field: WireField) -> String? { text }
 }
 
-extension Bool: WireValue {
+extension Bool: ArgumentValue {
     static func decoded(from argument: ReceivedArgument) -> Self { argument.text == "true" }
     func encoded(as field: WireField) -> String? { self ? "true" : nil }
 }
 
-extension WireValue where Self: RawRepresentable<String> {
+extension ArgumentValue where Self: RawRepresentable<String> {
     static func decoded(from argument: ReceivedArgument) throws(CommandFailure) -> Self {
         let text = try argument.checkedText()
         guard let value = Self(rawValue: text) else {
@@ -56,7 +56,7 @@ extension WireValue where Self: RawRepresentable<String> {
     func encoded(as field: WireField) -> String? { rawValue }
 }
 
-extension Optional: WireValue where Wrapped: WireValue {
+extension Optional: ArgumentValue where Wrapped: ArgumentValue {
     static func decoded(from argument: ReceivedArgument) throws(CommandFailure) -> Self {
         guard argument.text != nil else { return nil }
         var argument = argument
@@ -68,7 +68,7 @@ extension Optional: WireValue where Wrapped: WireValue {
 }
 
 /// Unknown elements are skipped, because a later release may send them.
-extension Array: WireValue where Element: WireValue & ExpressibleByArgument {
+extension Array: ArgumentValue where Element: ArgumentValue & ExpressibleByArgument {
     static func decoded(from argument: ReceivedArgument) throws(CommandFailure) -> Self {
         try argument.checkedText().split(separator: argument.field.separator).compactMap {
             Element(argument: String($0))
@@ -91,7 +91,7 @@ protocol ParserProperty {
     static var unset: Self { get }
 }
 
-extension WireValue where Self: ParserProperty, Value: WireValue {
+extension ArgumentValue where Self: ParserProperty, Value: ArgumentValue {
     static func decoded(from argument: ReceivedArgument) throws(CommandFailure) -> Self {
         var property = unset
         property.wrappedValue = try Value.decoded(from: argument)
@@ -101,14 +101,14 @@ extension WireValue where Self: ParserProperty, Value: WireValue {
     func encoded(as field: WireField) -> String? { wrappedValue.encoded(as: field) }
 }
 
-extension Argument: ParserProperty, WireValue where Value: WireValue {
+extension Argument: ParserProperty, ArgumentValue where Value: ArgumentValue {
     static var unset: Self { Self(transform: { throw ValidationError($0) }) }
 }
 
-extension Option: ParserProperty, WireValue where Value: WireValue {
+extension Option: ParserProperty, ArgumentValue where Value: ArgumentValue {
     static var unset: Self { Self(transform: { throw ValidationError($0) }) }
 }
 
-extension Flag: ParserProperty, WireValue where Value == Bool {
+extension Flag: ParserProperty, ArgumentValue where Value == Bool {
     static var unset: Self { Self(wrappedValue: false) }
 }
