@@ -51,7 +51,9 @@ import Wire
         }
     }
 
-    @Test(arguments: CompressionAlgorithm.allCases) func damageStaysWithinTheOutput(algorithm: CompressionAlgorithm)
+    @Test(arguments: CompressionAlgorithm.allCases) func corruptFrameDoesNotOverrunTheOutputBuffer(
+        algorithm: CompressionAlgorithm
+    )
         throws
     {
         let frame = try #require(compress(algorithm))

@@ -14,7 +14,7 @@ import Testing
         #expect(try message.message(6) == nil)
     }
 
-    @Test func lastScalarCountsAndMessagesAreMerged() throws {
+    @Test func duplicateMessagesMergeAndTheLastScalarWins() throws {
         let message = try #require(try ProtobufReader([10, 4, 8, 1, 16, 2, 10, 2, 8, 3]).message(1))
         #expect(try [message.integer(1), message.integer(2)] == [3, 2])
     }

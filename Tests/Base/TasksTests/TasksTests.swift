@@ -14,7 +14,9 @@ import Testing
         #expect(await !waiter.value)
     }
 
-    @Test(arguments: [Timeout.cancel, .abandon]) func timeoutPassesResultsAndErrors(action: Timeout) async throws {
+    @Test(arguments: [Timeout.cancel, .abandon]) func withTimeoutPropagatesResultsAndErrors(action: Timeout)
+        async throws
+    {
         #expect(try await withTimeout(.seconds(3600), then: action) { 7 } == 7)
         await #expect(throws: Failure()) { try await withTimeout(.seconds(3600), then: action) { throw Failure() } }
     }

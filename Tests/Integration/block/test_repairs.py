@@ -143,7 +143,7 @@ def test_copies_with_different_bad_blocks_repair_each_other(start_pool):
 
 
 @pytest.mark.long
-def test_bad_dead_block_during_a_rebuild_costs_nothing(start_pool):
+def test_rebuild_loses_no_data_when_an_overwritten_block_is_corrupt(start_pool):
     cluster, images = start_pool("erasure", groups=1)
     disk = Disk.create(images)
     first, second, _ = cluster.nacre.json("osd", "map", "pool", "any")["up"]

@@ -109,7 +109,7 @@ import Wire
         #expect(try status(world).health.checks["GATEWAY_DOWN"] != nil)
     }
 
-    @Test func stalledGatewayGetsItsGraceOnce() throws {
+    @Test func closingAStalledGatewaysSessionDoesNotRestartItsGracePeriod() throws {
         let world = try World()
         let session = try sendReport(report(), world)
         world.advance(45_000)

@@ -39,7 +39,7 @@ extension Script {
     }
 
     /// The member finds space between two attempts.
-    @Test func versionsWaitForAnOlderCloneThatFoundNoSpace() {
+    @Test func recoveryKeepsBlockSharingAfterTheOldestCloneIsRefusedForSpace() {
         let setup = Setup(.newest()), script = setup.script
         let oldest = writeHistory(setup)[0]
         script.host(3).lacksSpace = { $0.snap == oldest }

@@ -276,8 +276,8 @@ package struct ImageStore: Sendable {
         do { return try decode(outputs) } catch { throw .unreadable(subject, of: displayName(name), error) }
     }
 
-    /// The entries of an object's omap that begin with `prefix`, decoded; none when the object does not exist. `what`
-    /// names them in messages; `unreadable` replaces it if they cannot be decoded.
+    /// Decodes the omap entries whose keys begin with `prefix`. Empty if the object does not exist. Error messages call
+    /// the entries `what`; decoding errors use `unreadable` instead, if given.
     package func entries<Element>(
         of object: ObjectName, prefix: Bytes, _ what: String, unreadable: String? = nil,
         _ decode: (KeyValue) throws(WireError) -> Element

@@ -42,7 +42,7 @@ extension ImageSession {
                         await next.unwatch()
                         continue
                     }
-                    // The header does not show whether the OSDs admit this client to a separate data pool.
+                    // Reading the header does not prove that this client may use a separate data pool.
                     if next.data != nil, next.info.header.dataPool != opened.info.header.dataPool, !hasRenewedRights {
                         await opened.connection.renewRights()
                     }

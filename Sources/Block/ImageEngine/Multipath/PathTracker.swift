@@ -43,8 +43,8 @@ package struct PathTracker {
         return nil
     }
 
-    /// Leaves the other path more time than this attempt has taken. Otherwise, paths could interrupt each other for as
-    /// long as the cluster is slow.
+    /// Backs off for longer than this attempt has taken, so that the other path can finish. Otherwise, paths could
+    /// interrupt each other for as long as the cluster is slow.
     mutating func takeoverWasInterrupted(now: UInt64) { backOff(for: 2 * (now - takeoverStart), now: now) }
 
     private mutating func backOff(for time: UInt64, now: UInt64) {

@@ -9,7 +9,7 @@ public enum OwnershipEvent: Hashable, Sendable {
     case taken(from: ImageOwner)
     /// Another client has taken over the image, or a command has taken it away (nil). Changes fail from now on.
     case lost(to: ImageOwner?)
-    /// Writes fail because this owner has displaced the session's client, which seems to have reconnected since.
+    /// The takeover was refused, so writes fail. The value is the current owner.
     case refused(by: ImageOwner)
     /// This session is blocklisted, because it was unresponsive for so long that it counted as dead.
     case shutOut

@@ -220,7 +220,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
                         return handleMonitorFailure(
                             "monitor at \(monitors[currentMonitorIndex]): \(keyRefusal)", isFinal: true, isForKey: true)
                     }
-                    // The monitor supports keys and did not refuse our key, so present the key again.
+                    // Only the attempt without a key was refused. The messenger reconnects with the key.
                     if authenticator.hasKey, !authenticator.requiresKey { return }
                 }
             }

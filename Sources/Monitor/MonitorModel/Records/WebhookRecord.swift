@@ -1,7 +1,6 @@
 import Wire
 
-/// Where changes of health are sent, and what has arrived there. With the latter, a new leader continues where the
-/// previous one stopped.
+/// A webhook for health changes, and its delivery state, which lets a new leader resume where the previous one stopped.
 package struct WebhookRecord: Report, Hashable, Sendable {
     /// The form of the requests.
     package enum Kind: String, Codable, CaseIterable, Sendable {

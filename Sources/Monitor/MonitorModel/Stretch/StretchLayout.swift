@@ -123,8 +123,8 @@ package struct StretchLayout {
 
     // MARK: Space
 
-    /// The space of one copy of the pools whose rules begin at each root. PG statistics count thin objects at their
-    /// full size, so the used space of the OSDs limits them.
+    /// For each CRUSH root, the bytes needed for one copy of its pools. PG statistics count sparse objects at full
+    /// size, so the estimate is scaled down to the OSDs' actual usage.
     private func bytesByRoot(_ view: ClusterView) -> [ItemID: UInt64] {
         let savings = view.map.pools.mapValues { PoolSavings(of: $0, view) }
         let raw = view.allStates.reduce(0.0) { sum, state in

@@ -16,7 +16,7 @@ extension ObjectStore {
     public func load(_ need: StoreNeed, token: UInt64) -> Bool {
         guard stopReason == nil else { return true }
         do throws(StoreError) {
-            if try !workingSet.checkOrPrefetch(need, nil), try !startLoad(Load(.owner(need, token: token))) {
+            if try !workingSet.prefetchIfMissing(need, nil), try !startLoad(Load(.owner(need, token: token))) {
                 return false
             }
             guard rewriter.isActive else { return true }
@@ -39,9 +39,9 @@ extension ObjectStore {
         workingSet.beginPass(of: load)
         switch load.purpose {
         case .owner(let need, _):
-            _ = try workingSet.checkOrPrefetch(need, load)
+            _ = try workingSet.prefetchIfMissing(need, load)
         case .read(let read):
-            _ = try workingSet.checkOrPrefetch(read.object, offset: read.offset, length: UInt64(read.length), load)
+            _ = try workingSet.prefetchIfMissing(read.object, offset: read.offset, length: UInt64(read.length), load)
         case .coalescing:
             try runCoalescingStep(with: load)
         case .deduplication:

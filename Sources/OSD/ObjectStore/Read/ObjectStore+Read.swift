@@ -18,7 +18,7 @@ extension ObjectStore {
 
     func startRead(_ read: ReadOperation) {
         do throws(StoreError) {
-            var found = try workingSet.checkOrPrefetch(
+            var found = try workingSet.prefetchIfMissing(
                 read.object, offset: read.offset, length: UInt64(read.length), nil)
             if found == nil, try startLoad(Load(.read(read))) { found = workingSet.find(read.object) }
             // Otherwise the load begins the read again.

@@ -216,34 +216,34 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     // MARK: - Prefetching
 
     /// Requests the missing records and blocks for the load. Without a load, it only checks. True if none is missing.
-    func checkOrPrefetch(_ need: StoreNeed, _ load: Load?) throws(StoreError) -> Bool {
+    func prefetchIfMissing(_ need: StoreNeed, _ load: Load?) throws(StoreError) -> Bool {
         switch need {
         case .record(let id):
-            return try checkOrPrefetch(id, offset: 0, length: 0, withHead: load)
+            return try prefetchIfMissing(id, offset: 0, length: 0, withHead: load)
         case .extents(let id, let offset, let length):
-            return try checkOrPrefetch(id, offset: offset, length: length, withHead: load)
+            return try prefetchIfMissing(id, offset: offset, length: length, withHead: load)
         case .write(let id, let offset, let length):
-            guard let object = try checkOrPrefetch(id, offset: offset, length: length, load) else { return false }
+            guard let object = try prefetchIfMissing(id, offset: offset, length: length, load) else { return false }
             let change = RangeChange(offset: offset, length: length, isWrite: true, isCloned: false)
             return prefetchEdgeUnits(of: change, in: object, load)
         case .operations(let operations), .recovery(let operations):
-            return try checkOrPrefetch(operations, load)
+            return try prefetchIfMissing(operations, load)
         }
     }
 
-    private func checkOrPrefetch(_ id: ObjectID, offset: UInt64, length: UInt64, withHead load: Load?)
+    private func prefetchIfMissing(_ id: ObjectID, offset: UInt64, length: UInt64, withHead load: Load?)
         throws(StoreError) -> Bool
     {
-        let hasHead = id.snap == .head ? true : try checkOrPrefetch(id.head, units: 0..<0, load) != nil
-        return try checkOrPrefetch(id, offset: offset, length: length, load) != nil ? hasHead : false
+        let hasHead = id.snap == .head ? true : try prefetchIfMissing(id.head, units: 0..<0, load) != nil
+        return try prefetchIfMissing(id, offset: offset, length: length, load) != nil ? hasHead : false
     }
 
-    private func checkOrPrefetch(_ operations: [Transaction.Operation], _ load: Load?) throws(StoreError) -> Bool {
+    private func prefetchIfMissing(_ operations: [Transaction.Operation], _ load: Load?) throws(StoreError) -> Bool {
         var isReady = true
         // The objects that earlier operations of the transaction clone or empty.
         var cloned: ObjectID?, emptied: ObjectID?
         func gatherChange(of id: ObjectID, offset: UInt64, length: UInt64, isWrite: Bool) throws(StoreError) -> Bool {
-            guard let object = try checkOrPrefetch(id, offset: offset, length: length, load) else { return false }
+            guard let object = try prefetchIfMissing(id, offset: offset, length: length, load) else { return false }
             guard emptied != id else { return true }
             let change = RangeChange(offset: offset, length: length, isWrite: isWrite, isCloned: cloned == id)
             return prefetchEdgeUnits(of: change, in: object, load)
@@ -259,15 +259,15 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
                 hasAll = try gatherChange(of: id, offset: size, length: StorageLimits.objectSize - size, isWrite: false)
                 if size == 0 { emptied = id }
             case .remove(let id):
-                hasAll = try checkOrPrefetch(id, units: CachedObject.allUnits, load) != nil
+                hasAll = try prefetchIfMissing(id, units: CachedObject.allUnits, load) != nil
                 emptied = id
             case .clone(let id, let target), .cloneRange(let id, let target, _, _, _):
-                let hasSource = try checkOrPrefetch(id, units: CachedObject.allUnits, load) != nil
-                hasAll = try checkOrPrefetch(target, units: CachedObject.allUnits, load) != nil && hasSource
+                let hasSource = try prefetchIfMissing(id, units: CachedObject.allUnits, load) != nil
+                hasAll = try prefetchIfMissing(target, units: CachedObject.allUnits, load) != nil && hasSource
                 cloned = id
             default:
                 guard let id = operation.object else { continue }
-                hasAll = try checkOrPrefetch(id, units: 0..<0, load) != nil
+                hasAll = try prefetchIfMissing(id, units: 0..<0, load) != nil
             }
             isReady = isReady && hasAll
         }
@@ -275,14 +275,14 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// The object, if its record and the units of a range are loaded.
-    func checkOrPrefetch(_ id: ObjectID, offset: UInt64, length: UInt64, _ load: Load?) throws(StoreError)
+    func prefetchIfMissing(_ id: ObjectID, offset: UInt64, length: UInt64, _ load: Load?) throws(StoreError)
         -> CachedObject?
     {
-        try checkOrPrefetch(id, units: CachedObject.unitIndices(offset: offset, length: length), load)
+        try prefetchIfMissing(id, units: CachedObject.unitIndices(offset: offset, length: length), load)
     }
 
     /// The object, if its record and these units are loaded.
-    func checkOrPrefetch(_ id: ObjectID, units: Range<Int>, _ load: Load?) throws(StoreError) -> CachedObject? {
+    func prefetchIfMissing(_ id: ObjectID, units: Range<Int>, _ load: Load?) throws(StoreError) -> CachedObject? {
         guard let object = load == nil ? objects.find(id) : objects.findOrAdd(id) else { return nil }
         if let load {
             if load.pin(object), !object.isLoaded { try loadRecord(of: object, for: load) }
@@ -304,11 +304,12 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     private func prefetchEdgeUnits(of change: RangeChange, in object: CachedObject, _ load: Load?) -> Bool {
         let indices = CachedObject.unitIndices(offset: change.offset, length: change.length)
         guard let first = indices.first, let last = indices.last else { return true }
-        let hasFirst = checkOrPrefetch(change, unit: first, of: object, load)
-        return (last == first || checkOrPrefetch(change, unit: last, of: object, load)) && hasFirst
+        let hasFirst = prefetchIfMissing(change, unit: first, of: object, load)
+        return (last == first || prefetchIfMissing(change, unit: last, of: object, load)) && hasFirst
     }
 
-    private func checkOrPrefetch(_ change: RangeChange, unit index: Int, of object: CachedObject, _ load: Load?) -> Bool
+    private func prefetchIfMissing(_ change: RangeChange, unit index: Int, of object: CachedObject, _ load: Load?)
+        -> Bool
     {
         guard let unit = object.unit(index) else { return true }
         let base = index * StoreLimits.unitSize
@@ -320,11 +321,11 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
             let needed = change.isWrite ? StoreLimits.blocksPerUnit - touched.leadingZeroBitCount : 0
             if allocator.mustCopy(unit, capacity: needed, isCloned: change.isCloned) { blocks = unit.present & ~whole }
         }
-        return blocks == 0 || checkOrPrefetch(blocks: blocks, of: unit, load)
+        return blocks == 0 || prefetchIfMissing(blocks: blocks, of: unit, load)
     }
 
     /// True if these blocks of a unit are in memory.
-    func checkOrPrefetch(blocks: UInt16, of unit: UnitRecord, _ load: Load?) -> Bool {
+    func prefetchIfMissing(blocks: UInt16, of unit: UnitRecord, _ load: Load?) -> Bool {
         var isReady = true
         var run: Range<UInt64>?
         func require(_ finalBlock: UInt64) {
@@ -453,7 +454,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
         let blockSize = StoreLimits.blockSize
         let first = Int(offset) / blockSize, end = (Int(offset) + data.count + blockSize - 1) / blockSize
         guard !data.isEmpty, data.count <= StoreLimits.maxWidenedWriteBytes, (end - first) * blockSize != data.count,
-            let object = try? checkOrPrefetch(id, offset: offset, length: UInt64(data.count), nil),
+            let object = try? prefetchIfMissing(id, offset: offset, length: UInt64(data.count), nil),
             let record = object.record,
             end * blockSize <= record.size
         else { return nil }

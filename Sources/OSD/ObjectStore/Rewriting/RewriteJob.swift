@@ -90,7 +90,7 @@ final class RewriteJob<Device: BlockDevice, Keys: KeyValueStore> {
     func nextStep(policy: CompressionPolicy?, isEmptying: Bool, _ load: Load) throws(StoreError) -> [Rewrite]? {
         var objects: [CachedObject] = []
         for id in versions {
-            if let found = try workingSet.checkOrPrefetch(id, units: CachedObject.allUnits, load) {
+            if let found = try workingSet.prefetchIfMissing(id, units: CachedObject.allUnits, load) {
                 objects.append(found)
             }
         }
@@ -162,7 +162,7 @@ final class RewriteJob<Device: BlockDevice, Keys: KeyValueStore> {
         var left = group.blocks
         for (object, blocks) in group.users where blocks & left != 0 {
             guard let unit = object.unit(group.index) else { continue }
-            _ = workingSet.checkOrPrefetch(blocks: blocks & left, of: unit, load)
+            _ = workingSet.prefetchIfMissing(blocks: blocks & left, of: unit, load)
             left &= ~blocks
         }
     }

@@ -108,7 +108,7 @@ final class CoalescingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
         -> CoalescingStep
     {
         var step = CoalescingStep()
-        guard let version = try workingSet.checkOrPrefetch(versions[first], units: CachedObject.allUnits, load) else {
+        guard let version = try workingSet.prefetchIfMissing(versions[first], units: CachedObject.allUnits, load) else {
             return step
         }
         let mostBlocks = StoreLimits.blocksPerCoalescingStep(journal: geometry.journalLength)
@@ -122,7 +122,8 @@ final class CoalescingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
             var candidates = unit.pieces.map { $0.piece.firstExtent.unit }
             if first > 0 {
                 guard
-                    let older = try workingSet.checkOrPrefetch(versions[first - 1], units: CachedObject.allUnits, load)
+                    let older = try workingSet.prefetchIfMissing(
+                        versions[first - 1], units: CachedObject.allUnits, load)
                 else {
                     break
                 }
@@ -131,7 +132,7 @@ final class CoalescingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
             guard candidates.count > 1 else { continue }
             var later: [CachedObject] = []
             for id in versions[first...] {
-                if let object = try workingSet.checkOrPrefetch(id, units: index..<index + 1, load) {
+                if let object = try workingSet.prefetchIfMissing(id, units: index..<index + 1, load) {
                     later.append(object)
                 }
             }
@@ -140,7 +141,7 @@ final class CoalescingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
             for move in planMoves(among: candidates, index, of: later) {
                 for user in move.users {
                     guard let unit = user.unit(index) else { continue }
-                    _ = workingSet.checkOrPrefetch(blocks: unit.blockMask(in: move.source), of: unit, load)
+                    _ = workingSet.prefetchIfMissing(blocks: unit.blockMask(in: move.source), of: unit, load)
                 }
                 blocks += self.usedBlockMask(in: move.source, index, of: move.users).nonzeroBitCount
                 step.moves.append(move)

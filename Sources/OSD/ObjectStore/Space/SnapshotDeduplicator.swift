@@ -39,15 +39,15 @@ final class SnapshotDeduplicator<Device: BlockDevice, Keys: KeyValueStore> {
         defer { isLoading = load.outstanding > 0 }
         guard let job = jobs.first else { return nil }
         let loaded = (
-            try workingSet.checkOrPrefetch(job.version, units: CachedObject.allUnits, load),
-            try workingSet.checkOrPrefetch(job.older, units: CachedObject.allUnits, load)
+            try workingSet.prefetchIfMissing(job.version, units: CachedObject.allUnits, load),
+            try workingSet.prefetchIfMissing(job.older, units: CachedObject.allUnits, load)
         )
         guard let version = loaded.0, let older = loaded.1 else { return nil }
         let indices = job.units.ranges.flatMap { $0.clamped(to: 0..<version.unitCount) }
         let candidates = indices.filter { mayBeCopy($0, of: version, from: older) }
         let step = candidates.prefix(StoreLimits.unitsPerDeduplicationStep)
         for unit in step.flatMap({ [version.unit($0), older.unit($0)] }) {
-            if let unit { _ = workingSet.checkOrPrefetch(blocks: unit.present, of: unit, load) }
+            if let unit { _ = workingSet.prefetchIfMissing(blocks: unit.present, of: unit, load) }
         }
         guard load.outstanding == 0 else { return nil }
         let copies = step.filter { isIdenticalUnit($0, of: version, from: older) }

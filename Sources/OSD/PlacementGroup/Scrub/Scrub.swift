@@ -26,7 +26,7 @@ struct Scrub {
     /// True while a comparison waits for writes to be on every member.
     private(set) var awaitsCommits = false
     /// The last interval in which a scrub was due because a damaged copy had left the PG.
-    private var recheckedInterval = Epoch.none
+    private var lastForcedDeepScrubInterval = Epoch.none
     private var nextSerial: UInt32 = 0
 
     enum Kind: UInt8, Comparable {
@@ -99,8 +99,8 @@ struct Scrub {
 
     /// Requests a deep scrub, at most once in an interval.
     mutating func requestDeepScrubOnce(in interval: Epoch) {
-        if recheckedInterval != interval { requestScrub(.deep) }
-        recheckedInterval = interval
+        if lastForcedDeepScrubInterval != interval { requestScrub(.deep) }
+        lastForcedDeepScrubInterval = interval
     }
 
     /// Begins a scrub, which waits for its reservation. An interrupted scrub restarts, and is at least as thorough.

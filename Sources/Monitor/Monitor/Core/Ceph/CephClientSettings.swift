@@ -17,8 +17,8 @@ struct CephClientSettings {
     /// The settings that apply to an entity. The most specific target takes precedence.
     func values(for entity: String, in records: MonitorRecords) -> [String: String] {
         var values: [String: String] = [:]
-        // Without this check, a client buffers writes that the OSDs will refuse. But the check itself writes to the data
-        // pool, and blocks even reads while that is full.
+        // The client's permission check keeps it from buffering writes that the OSDs will refuse. But the check writes
+        // to the data pool, so a full pool blocks even reads.
         if !records.fileSystems.isEmpty {
             values["client_check_pool_perm"] = "\(EntityName(entity).map(records.mayLackDataRights) ?? false)"
         }
