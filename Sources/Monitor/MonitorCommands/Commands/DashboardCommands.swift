@@ -60,6 +60,8 @@ enum DashboardCommands {
         var name: String
         var entity: String?
         var input = CommandInput()
+        /// A level that has no dashboard is reported first.
+        static let wire: WireFields = ["name": .mayBeEmpty]
 
         func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
             try requireAuthentication(draft)
@@ -107,6 +109,7 @@ enum DashboardCommands {
     }
 
     private static func checkUserName(_ name: String) throws(CommandFailure) {
+        if name.isEmpty { throw .missing("name") }
         guard name.utf8.count <= 64,
             name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "._-@".contains($0)) })
         else {
