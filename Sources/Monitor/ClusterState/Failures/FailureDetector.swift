@@ -310,10 +310,15 @@ package struct FailureDetector {
             }
     }
 
-    /// False while an OSD has a fault with one that is up and runs, unless more PGs could serve with it.
+    /// False while an OSD has a fault with one that runs or is restarting, unless more PGs could serve with it.
     package mutating func admitsBoot(of osd: OSDID, _ context: Context) -> Bool {
         let faults = context.faults(with: osd)
-        guard faults.contains(where: { $0.link.from == osd && context.isRunning($0.link.to) }) else { return true }
+        guard faults.contains(where: { $0.link.from == osd && context.isRunning($0.link.to) }) else {
+            // If it came up meanwhile, it would become a witness that the other end cannot reach.
+            guard context.watch.links.mayAwaitRestart(osd, in: context.map, now: context.now) else { return true }
+            let service = PGService(of: [osd], booting: osd, context.map, context.pgs, context.watch)
+            return service.unserved(without: [], [:]) < service.unserved(without: [osd], [:])
+        }
         guard let cover = cover(of: faults, context) else { return false }
         let service = PGService(of: Set(cover.peers.keys), booting: osd, context.map, context.pgs, context.watch)
         let chosen = cover.best(keeping: [osd], service)

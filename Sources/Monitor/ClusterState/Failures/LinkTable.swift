@@ -40,11 +40,15 @@ package struct LinkTable {
     }
 
     private static let maxClients = 4096
+    /// How long a fault is remembered after its far end has gone down.
+    private static let restartMilliseconds: UInt64 = 60_000
 
     package var times = FailureTimeouts()
     private var reports: [OSDID: [Link: (first: UInt64, last: UInt64)]] = [:]
     private var probes: [OSDID: [LinkFault]] = [:]
     private var clients: [SessionID: ClientFaults] = [:]
+    /// For an OSD that a fault keeps down: the far end, if that has gone down too, and when it was last reported.
+    private var lostEnds: [OSDID: (osd: OSDID, time: UInt64)] = [:]
     /// When each OSD last withdrew a report.
     private var lastWithdrawal: [OSDID: UInt64] = [:]
     /// When the leader last heard each OSD, whether it is up or down.
@@ -98,7 +102,12 @@ package struct LinkTable {
             (lastHeard[osd], lastWithdrawal[osd], probes[osd]) = (nil, nil, nil)
         }
         guard !osds.isEmpty else { return }
-        for osd in osds { reports[osd] = nil }
+        for osd in osds.sorted() {
+            lostEnds[osd] = nil
+            for (link, report) in reports.removeValue(forKey: osd) ?? [:] where !before.isUp(link.from) {
+                lostEnds[link.from] = (osd, max(report.last, lostEnds[link.from]?.time ?? 0))
+            }
+        }
         reports = reports.mapValues { $0.filter { !osds.contains($0.key.from) } }
     }
 
@@ -133,6 +142,11 @@ package struct LinkTable {
     package func mayBeReached(_ osd: OSDID, byOneOf gateways: Int, now: UInt64) -> Bool {
         let reporters = Set(clients.values.filter { $0.osds[osd] != nil && $0.name.contains("nbd@") }.map(\.name))
         return max(1, reporters.count) < gateways && isAlive(osd, since: 0, now: now)
+    }
+
+    /// True if the OSD had a fault with one that has just gone down, and may come back.
+    func mayAwaitRestart(_ osd: OSDID, in map: OSDMap, now: UInt64) -> Bool {
+        lostEnds[osd].map { !map.isUp($0.osd) && now < $0.time + Self.restartMilliseconds } ?? false
     }
 
     /// True if one of the OSD's links has just begun to work again. The other direction needs a moment longer.

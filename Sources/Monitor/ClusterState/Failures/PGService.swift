@@ -12,9 +12,12 @@ struct PGService {
         /// The OSDs that have the newest writes, or know where they are. The PG needs `minSources` of them.
         var sources: [OSDID]
         var minSources: Int
+        /// The members that may have served while an awaited OSD was down. That OSD must hear one of them.
+        var witnesses: [OSDID] = []
 
         func canServe(with osds: [OSDID]) -> Bool {
             osds.count >= minMembers && sources.count(where: osds.contains) >= minSources
+                && (witnesses.isEmpty || witnesses.contains(where: osds.contains))
         }
     }
 
@@ -34,10 +37,16 @@ struct PGService {
                 sources.removeAll { $0 == stale }
             }
             if isAwaited { sources = state.waitingFor }
+            let present = state.pg.placement.members
+            // Without any member, the OSD that went down last has the newest writes.
+            if present.isEmpty, let last = state.pg.wanted.max(by: map.wentDownEarlier) {
+                sources = state.pg.wanted.filter { !map.wentDownEarlier($0, than: last) }
+            }
             pgs.append(
                 PG(
                     members: members, minMembers: Int(pool.minSize), sources: sources,
-                    minSources: isAwaited ? 1 : min(needed, sources.count)))
+                    minSources: isAwaited || present.isEmpty ? 1 : min(needed, sources.count),
+                    witnesses: isAwaited && present.count >= pool.minSize ? present : []))
         }
     }
 
@@ -64,6 +73,10 @@ struct PGService {
 }
 
 extension OSDMap {
+    fileprivate func wentDownEarlier(_ one: OSDID, than other: OSDID) -> Bool {
+        osds[one]?.downAt ?? .none < osds[other]?.downAt ?? .none
+    }
+
     /// The OSD that booted last, unless another one was already down when that one went down.
     fileprivate func mostOutdated(of members: [OSDID]) -> OSDID? {
         let records = members.compactMap { id in osds[id].map { (id: id, down: $0.downAt, up: $0.upFrom) } }
