@@ -104,7 +104,7 @@ import Wire
             let epoch = map.epoch
             map.osds[former]?.markDown(in: epoch, isDead: hasEnded)
         }
-        history.start(former, incarnation: 2)
+        history.start(former, incarnation: OSDIncarnationNumber.make(bootID: "clone", lock: (1, 2), random: 2))
         history.end(former)
         osd.apply(history)
         osd.send(0, to: pool, under: history.newest, from: LoneOSD.clients[0])
