@@ -49,6 +49,7 @@ import Testing
     /// Files in which such a declaration is not a name, each with what it is.
     static let namesAsText: [String: String] = [
         "Sources/Block/ImageEngine/RBDError.swift": "the words of a message",
+        "Sources/Block/ImageEngine/Cloning/ImageStore+Layers.swift": "the words of a message",
         "Sources/Program/Commands/Cluster/PGReports.swift": "the number of a snapshot",
         "Sources/Cluster/Reports/ServiceReport.swift": "the spec of an image",
         "Sources/Block/BackupScheduling/BackupJob.swift": "the spec of an image",
