@@ -51,7 +51,7 @@ def digest(build: Path) -> list[Node]:
         command += [word for path in maps for word in ("-Xcc", f"-fmodule-map-file={path}")]
         subprocess.run([*command, "-o", output.name], check=True)
         nodes: list[Node] = json.loads(Path(output.name).read_text())["ABIRoot"]["children"]
-    return nodes
+    return with_provided_members(nodes)
 
 
 def type_name(node: Node) -> str:
@@ -91,6 +91,25 @@ def declarations(node: Node, owner: str = "") -> Iterator[Declaration]:
     # Of a type of Swift itself, only the members are ours.
     if not node.get("isExternal"):
         yield found
+
+
+def with_provided_members(nodes: list[Node]) -> list[Node]:
+    """Adds to each type the members that extensions of its protocols provide."""
+    provided = {
+        node["name"]: [each for each in node.get("children", []) if not each.get("protocolReq")]
+        for node in nodes
+        if node.get("declKind") == "Protocol"
+    }
+
+    def completed(node: Node, owner: str) -> Node:
+        if node["kind"] != "TypeDecl" or node["declKind"] == "Protocol":
+            return node
+        path = owner + node["name"]
+        members = [member for each in node.get("conformances", []) for member in provided.get(each["name"], [])]
+        members = json.loads(json.dumps(members).replace('"printedName": "Self"', f'"printedName": "{path}"'))
+        return node | {"children": [completed(each, path + ".") for each in node.get("children", [])] + members}
+
+    return [completed(node, "") for node in nodes]
 
 
 def reachable(nodes: list[Node]) -> list[Declaration]:
