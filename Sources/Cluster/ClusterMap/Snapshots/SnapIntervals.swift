@@ -108,7 +108,7 @@ public struct SnapIntervals: Hashable, Sendable, WireValue {
     }
 
     /// Decodes what `encode` wrote. Runs that are empty, out of order or touch are refused.
-    public init(from reader: inout ByteReader, limit: Int) throws(WireError) {
+    public init(from reader: inout ByteReader, limit: Int = MapLimits.removedSnapRanges) throws(WireError) {
         runs = try reader.readArray(atMost: limit) { r throws(WireError) in
             let (first, last) = (try r.readU64(), try r.readU64())
             guard first > 0, first <= last, last <= SnapID.last.rawValue else {
