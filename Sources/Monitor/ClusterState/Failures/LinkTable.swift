@@ -99,12 +99,14 @@ package struct LinkTable {
     mutating func handleMapChange(_ changed: [OSDID], from before: OSDMap, to after: OSDMap) {
         let osds = Set(changed.filter { before.incarnation(of: $0) != after.incarnation(of: $0) })
         for osd in changed where after.osds[osd] == nil {
-            (lastHeard[osd], lastWithdrawal[osd], probes[osd]) = (nil, nil, nil)
+            (lastHeard[osd], lastWithdrawal[osd], probes[osd], lostEnds[osd]) = (nil, nil, nil, nil)
         }
         guard !osds.isEmpty else { return }
         for osd in osds.sorted() {
             lostEnds[osd] = nil
             for (link, report) in reports.removeValue(forKey: osd) ?? [:] where !before.isUp(link.from) {
+                // An OSD that was not heard after the first report has failed. The link may be intact.
+                guard lastHeard[osd] ?? 0 > report.first else { continue }
                 lostEnds[link.from] = (osd, max(report.last, lostEnds[link.from]?.time ?? 0))
             }
         }
