@@ -7,7 +7,8 @@ import Wire
 /// The controller's background work. It flattens deep clones, one at a time.
 ///
 /// Its queue is only in memory. A sweep over all volumes fills it again after a restart. The sweep also removes deleted
-/// volumes and hidden snapshots that did not go with their last dependent, for example because they were open.
+/// volumes and hidden snapshots that did not go with their last dependent, for example because they were open. From
+/// the deleted volumes that must stay, it frees the data that nobody can read.
 package actor VolumeMaintenance {
     private let index: VolumeIndex
     private let log: @Sendable (String) -> Void
@@ -129,6 +130,7 @@ package actor VolumeMaintenance {
                 }
             } catch { retryLater("sweeping", error) }
         }
+        for error in await DeletedParents(store).reclaim(deleted.map(\.1)) { retryLater("freeing space", error) }
     }
 
     private func retryLater(_ work: String, _ error: any Error) {

@@ -94,6 +94,13 @@ public enum ImageLimits {
     public static let copiedBytes: UInt64 = 1 << 20
     /// How many bytes of objects a flatten works on before it checks whether others want to change the image.
     package static let flattenBatchBytes: UInt64 = 64 << 20
+    /// How many objects of a deleted parent are searched for unreadable data before that data is freed.
+    package static let reclaimBatchObjects = 256
+    /// The average rate at which a deleted parent is searched again only because a clone is open.
+    package static let reclaimObjectsPerSecond = 8
+    /// The removal of a clone frees data only in deleted parents with at most this many other clones. Otherwise,
+    /// removing all clones would take quadratic time.
+    package static let reclaimSiblings: UInt32 = 8
     /// The maximum bytes of zeros in flight for an image, beyond one part. A write-zeroes request carries no data, so
     /// nothing else throttles it, and other clients' writes wait behind it.
     public static let zerosInFlight = 32 << 20

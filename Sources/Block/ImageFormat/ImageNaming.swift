@@ -114,6 +114,10 @@ package enum ImageNaming {
     /// Asks clients for their slowest requests. Earlier releases reread the header instead.
     package static let slowRequestsWanted = Bytes("slow requests")
 
+    /// Announces that the parent loses the data which the clone has replaced. Clients drop what they know of the
+    /// clone's blocks, and reply with `headerChanged` when their earlier requests have ended.
+    package static let parentLosesData = Bytes("parent loses data")
+
     /// Asks a Ceph client that owns the image to release it. Nacre clients reread the header.
     package static let imageWanted = Bytes("image wanted")
     /// The reply to `imageWanted` from a client that does not own the image. An owner that keeps the image replies with
@@ -174,6 +178,10 @@ package enum ImageNaming {
     /// command is the holder in `changing`, because Ceph's `rbd` neither sets nor removes it. The next holder removes
     /// it.
     package static let trashed = Bytes("nacre_trashed")
+    /// Header: the size that a deleted parent had before it was marked as final. Its size is 0 since.
+    package static let formerSize = Bytes("nacre_deleted_size")
+    /// Header: when a deleted parent must be searched for unreadable data again (`ReclaimRecord`).
+    package static let reclaimed = Bytes("nacre_reclaimed")
 
     /// Header: the source of an image that librbd imports, as librbd encodes it.
     package static let migration = Bytes("migration")

@@ -10,7 +10,10 @@ public struct TrashEntry: Hashable, Sendable, WireRecord {
     public var keptUntil: Timestamp
     /// The reason, as RBD numbers it: 0 if a user moved it.
     private var source: UInt8 = 0
-    package var state = State.normal
+    /// A final entry stays in `removing`, although Ceph's `rbd` resets the state after a removal has failed.
+    package var state = State.normal { didSet { if isFinal { state = .removing } } }
+    /// True for a deleted parent that can never be restored, and so may lose the data that nobody reads.
+    package private(set) var isFinal = false
 
     /// The operation in progress, as RBD numbers it.
     package enum State: UInt8, Sendable { case normal, moving, removing, restoring }
@@ -32,13 +35,22 @@ public struct TrashEntry: Hashable, Sendable, WireRecord {
         self.keptUntil = keptUntil
     }
 
-    /// The entry in RBD's format.
+    /// The same entry, marked as final. No client restores an image that is in the state `removing`.
+    package var final: TrashEntry {
+        precondition(isKeptForDependents, "a user's image in the trash must stay whole")
+        var entry = self
+        (entry.state, entry.isFinal) = (.removing, true)
+        return entry
+    }
+
+    /// The entry in RBD's format. Only a final entry has version 3, whose last field Ceph's clients skip.
     public init(fields: inout Fields<Self>) throws(WireError) {
-        let version = try fields.versioned("entry of the trash", supported: 2) { _ in .skippable(2) }
+        let version = try fields.versioned("entry of the trash", supported: 3) { .skippable($0.isFinal ? 3 : 2) }
         source = try fields.next(\.source)
         name = try fields.next(\.name, atMost: FormatLimits.nameBytes)
         deleted = try fields.next(\.deleted)
         keptUntil = try fields.next(\.keptUntil)
         if version > 1 { state = try fields.next(\.state) { _ in "an unknown state of an entry of the trash" } }
+        if version > 2, isKeptForDependents, state == .removing { isFinal = try fields.next(\.isFinal) }
     }
 }

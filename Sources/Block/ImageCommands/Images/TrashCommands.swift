@@ -57,6 +57,7 @@ struct TrashCommand: AsyncParsableCommand {
                     (entry.keptUntil <= now ? "expired at " : "protected until ")
                     + TextFormat.localTime(entry.keptUntil)
                 if entry.isKeptForDependents { status = "kept for its snapshots and clones" }
+                if entry.isFinal { status = "kept for its snapshots and clones; cannot be restored" }
             }
         }
 

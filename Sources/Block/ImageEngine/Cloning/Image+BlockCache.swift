@@ -22,6 +22,15 @@ extension Image {
         if !layering.hasWholeObjects || mayRemember { layering.cacheOwnBlocks(own, isComplete: isComplete, 0, object) }
     }
 
+    /// Handles `ImageNaming.parentLosesData`. A read that has missed a block must not look for it in the parent later.
+    package func parentLosesData(notification number: UInt64) {
+        // A new generation would delay the reply to the hold. The empty reply keeps the parent as it is.
+        guard tracker.hold.holder == nil else { return acknowledge(number, .empty) }
+        layering?.invalidateOwnBlockCache()
+        startNewGeneration()
+        headerChanged(notification: number)
+    }
+
     /// Always false for a clone that Ceph clients can write to, because they start writing before this client is
     /// notified.
     private var isIdle: Bool {

@@ -556,6 +556,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
             image.statisticsWanted(notification: number)
         case .told(.notification(let number, _, ImageNaming.slowRequestsWanted)):
             image.slowRequestsWanted(notification: number)
+        case .told(.notification(let number, _, ImageNaming.parentLosesData)):
+            image.parentLosesData(notification: number)
         case .told(.notification(let number, let notifier, let payload)):
             if let request = ClientRequest(payload) {
                 var served = onClientRequest?(request) ?? ServedClients()

@@ -38,6 +38,8 @@ public struct ImageHeader: Hashable, Sendable {
     package private(set) var unformatted: Bytes?
     /// True if the header has the mark `ImageNaming.trashed`, which may be outdated.
     var hasTrashMark = false
+    /// The size of a deleted parent before it was marked as final; nil for any other image.
+    package private(set) var formerSize: ByteCount?
     /// True if the image belongs to a group.
     public package(set) var isInGroup = false
     /// The holder of the current hold, which delays changes briefly.
@@ -117,6 +119,9 @@ public struct ImageHeader: Hashable, Sendable {
     /// The number of data objects when the image is fully allocated.
     public var objectCount: UInt64 { layout.objectCount(size.rawValue) }
 
+    /// The size within which the image may have data objects.
+    package var dataSize: ByteCount { max(size, formerSize ?? .zero) }
+
     /// The omap keys that are read from the header.
     static let keys = [
         ImageNaming.size, ImageNaming.order, ImageNaming.objectPrefix, ImageNaming.features,
@@ -125,6 +130,7 @@ public struct ImageHeader: Hashable, Sendable {
         ImageNaming.snapshotLimit, ImageNaming.group, ImageNaming.hold, ImageNaming.stripeUnit, ImageNaming.stripeCount,
         ImageNaming.move, ImageNaming.origin, ImageNaming.dataPool, ImageNaming.pausedOwner, ImageNaming.trashed,
         ImageNaming.mirror, ImageNaming.attachments, ImageNaming.unformatted, ImageNaming.activePaths,
+        ImageNaming.formerSize,
     ]
 
     /// The requests that read the header, for `init(decoding:)`.
@@ -213,6 +219,7 @@ public struct ImageHeader: Hashable, Sendable {
             try ImageMirror(decoding: entry.value)
         }
         if var field = value(ImageNaming.origin) { origin = try field.readString(atMost: 128) }
+        if var field = value(ImageNaming.formerSize) { formerSize = ByteCount(try field.readU64()) }
         if var field = value(ImageNaming.snapshotLimit) { snapshotLimit = try field.readU64() }
         if var field = value(ImageNaming.rollingBack) { rollingBack = SnapID(try field.readU64()) }
         if var field = value(ImageNaming.lastRollback) { lastRollback = try field.readU64() }
@@ -231,7 +238,7 @@ public struct ImageHeader: Hashable, Sendable {
                 layout = try ImageLayout(order: order, stripeUnit: stripeUnit, stripeCount: stripeCount)
             } catch { throw WireError(error.description) }
         }
-        guard size <= ImageLimits.size.upperBound else { throw WireError("size \(size) is out of range") }
+        guard dataSize <= ImageLimits.size.upperBound else { throw WireError("size \(dataSize) is out of range") }
         guard !objectPrefix.isEmpty else { throw WireError("the object prefix is empty") }
         let unknown = features & ~ImageFeature.known
         guard unknown == 0 else {

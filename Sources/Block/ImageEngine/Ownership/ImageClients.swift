@@ -78,9 +78,9 @@ package struct ImageClients: Sendable {
     /// clients that have applied the change, and of all clients that replied.
     @discardableResult
     package func notifyHeaderChanged(
-        of info: ImageInfo
+        of info: ImageInfo, with payload: Bytes = ImageNaming.headerChanged
     ) async throws(RBDError) -> (aware: Set<Bytes>, heard: Set<Bytes>, haveAllReplied: Bool) {
-        let result = try await notify(info.id, info.name, milliseconds: ImageLimits.noticeMilliseconds)
+        let result = try await notify(info.id, info.name, payload, milliseconds: ImageLimits.noticeMilliseconds)
         // A client that is still opening the image replies with an empty payload.
         let aware = result.answers.filter { $0.payload == ImageNaming.headerChanged }
         func keys(_ answers: [NotifyResult.Answer]) -> Set<Bytes> {

@@ -220,7 +220,7 @@ package struct CloneFlattener: Sendable {
         if info.header.hasWholeObjects {
             return try await copyUpWholeObject(number, object, end, from: reader, info, lease)
         }
-        let own = try await ownBlocks(object, info.name)
+        let own = try await DataObjects(store).readOwnBlocks(object, info.name)
         for run in own.segments(in: 0..<end) where !run.isOwn {
             var start = run.range.lowerBound
             while start < run.range.upperBound {
@@ -251,7 +251,7 @@ package struct CloneFlattener: Sendable {
         _ number: UInt64, _ object: ObjectName, _ end: UInt64, from reader: LayerReader, _ info: ImageInfo,
         _ lease: ChangeLease
     ) async throws(RBDError) {
-        guard try await ownBlocks(object, info.name) == .none else { return }
+        guard try await DataObjects(store).readOwnBlocks(object, info.name) == .none else { return }
         let layout = info.header.layout
         var pieces: [(offset: UInt64, data: Bytes)] = []
         for range in layout.ranges(of: 0..<end, in: number) {
@@ -265,13 +265,6 @@ package struct CloneFlattener: Sendable {
         _ = try await store.performGuarded(
             steps, on: object, info.name, failing: Errno.exists,
             in: SnapshotScope(context: info.header.copyUpContext(of: number)))
-    }
-
-    /// The blocks that an object owns.
-    private func ownBlocks(_ object: ObjectName, _ name: Name) async throws(RBDError) -> OwnBlocks {
-        try await store.queryIfExists([BlockOwnership.get], on: object, name, "an object") {
-            try BlockOwnership.decode($0.first ?? .empty)
-        } ?? OwnBlocks.none
     }
 
     /// The operations that zero an object from offset `inside` on, where the image ends. A partly truncated block is

@@ -163,10 +163,16 @@ package struct ImageClones: Sendable {
         for child in children.prefix(4) {
             let spec = try? await spec(ofChild: child)
             let pool = spec?.pool ?? "?"
+            if let name = spec?.name {
+                names.append("\(pool)/\(ImageSpec.displayName(name))")
+                continue
+            }
             // A clone without a name is in the trash.
-            names.append(
-                spec?.name.map { "\(pool)/\(ImageSpec.displayName($0))" }
-                    ?? "\(pool)/\(child.id) in the trash ('rbd trash restore \(pool)/\(child.id)' brings it back)")
+            let entry = try? await ImageTrash(store.neighbour(child.pool, child.namespace)).findEntry(child.id)
+            let advice =
+                entry?.isFinal == true
+                ? "it goes with its last snapshot or clone" : "'rbd trash restore \(pool)/\(child.id)' brings it back"
+            names.append("\(pool)/\(child.id) in the trash (\(advice))")
         }
         return names.joined(separator: ", ") + (children.count > 4 ? " and \(children.count - 4) more" : "")
     }

@@ -23,25 +23,26 @@ package struct ImageRemover: Sendable {
     /// 4. The entries of the directory and then `rbd_id.NAME` are removed, if they still belong to this id.
     ///
     /// A crash leaves an image that cannot be opened. The repeated command goes through the same steps, and skips what
-    /// is already done.
-    package func remove(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
+    /// is already done. Returns the parent that the image had.
+    @discardableResult
+    package func remove(_ name: Name, progress: Progress? = nil) async throws(RBDError) -> ImageParent? {
         try ImageSpec.checkName(name)
         let listed = try await ImageNames(store).readDirectoryID(name)
         guard let claim = try await store.claim(name) else {
-            if let listed, try await ImageNames(store).removeFromDirectory(name, listed) { return }
+            if let listed, try await ImageNames(store).removeFromDirectory(name, listed) { return nil }
             throw .notFound(store.displayName(name))
         }
         func requireDetached() async throws(RBDError) {
             guard let header = try await store.header(of: claim.id, name) else { return }
             try AttachmentRegistry(store).requireDetached(header, name)
         }
-        if let header = try await store.header(of: claim.id, name), !header.isBeingRemoved {
-            try AttachmentRegistry(store).requireDetached(header, name)
-        }
+        let header = try await store.header(of: claim.id, name)
+        if let header, !header.isBeingRemoved { try AttachmentRegistry(store).requireDetached(header, name) }
         // An attachment may be added until the header has the mark.
         try await removeContent(of: claim, name, progress, confirm: requireDetached)
         try await removeNames(of: claim, name)
         progress?(1, 1)
+        return header?.parents.first
     }
 
     /// Steps 1 to 3. `confirm` runs after step 1. If it throws, the image is left as it was.
@@ -92,12 +93,13 @@ package struct ImageRemover: Sendable {
         guard !header.isShrinking, header.rollingBack == nil,
             let data = try? await store.usingDataPool(header, name)
         else { return false }
-        if header.objectCount > DataObjects.listingThreshold,
-            try await DataObjects(data).isListingWorthwhile(header.objectCount, header.objectPrefix + ".", name)
+        let count = header.layout.objectCount(header.dataSize.rawValue)
+        if count > DataObjects.listingThreshold,
+            try await DataObjects(data).isListingWorthwhile(count, header.objectPrefix + ".", name)
         {
             return false
         }
-        _ = try await (0..<header.objectCount).concurrentMap { number throws(RBDError) in
+        _ = try await (0..<count).concurrentMap { number throws(RBDError) in
             let object = ImageNaming.dataObject(prefix: Array(header.objectPrefix.utf8), number: number)
             if try await data.performGuarded([.stat], on: object, name) { try await data.removeObject(object, name) }
         }

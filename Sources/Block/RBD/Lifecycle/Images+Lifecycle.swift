@@ -13,7 +13,9 @@ extension Images {
     /// when the image is open somewhere, ENOENT when it does not exist. The remains of an interrupted creation or removal
     /// are removed, too.
     public func remove(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
-        try await ImageRemover(store).remove(name, progress: progress)
+        guard let parent = try await ImageRemover(store).remove(name, progress: progress) else { return }
+        // The image is gone in any case, and the next purge frees what is left.
+        try? await DeletedParents(store).reclaim(from: parent)
     }
 
     /// Makes an image that reads as zeros and takes no space. Throws EEXIST when there is one with this name, EINVAL

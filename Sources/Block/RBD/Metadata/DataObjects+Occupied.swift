@@ -34,7 +34,7 @@ extension DataObjects {
 
     /// The largest size of the image, now or at any snapshot.
     private func largestSize(of info: ImageInfo) -> UInt64 {
-        max(info.header.size, info.header.snapshots.map(\.size).max() ?? ByteCount(0)).rawValue
+        max(info.header.dataSize, info.header.snapshots.map(\.size).max() ?? ByteCount(0)).rawValue
     }
 
     /// The occupied ranges as object numbers. With `ownOnly`, only objects that the image has itself.

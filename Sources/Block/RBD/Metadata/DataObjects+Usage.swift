@@ -90,8 +90,17 @@ extension DataObjects {
         } ?? []
     }
 
-    private func listObjectVersions(_ object: ObjectName, _ info: ImageInfo) async throws(RBDError) -> ObjectSnapshots?
+    /// The blocks that an object owns at a snapshot.
+    func readOwnBlocks(_ object: ObjectName, _ name: Name, at snap: SnapID = .head) async throws(RBDError) -> OwnBlocks
     {
+        try await store.queryIfExists(
+            [BlockOwnership.get], on: object, in: SnapshotScope(snap: snap), name, "an object"
+        ) {
+            try BlockOwnership.decode($0.first ?? .empty)
+        } ?? OwnBlocks.none
+    }
+
+    func listObjectVersions(_ object: ObjectName, _ info: ImageInfo) async throws(RBDError) -> ObjectSnapshots? {
         try await store.queryIfExists([.listSnaps], on: object, info.name, "its versions") { outputs in
             var reader = ByteReader(outputs.first ?? .empty)
             return try ObjectSnapshots(from: &reader)

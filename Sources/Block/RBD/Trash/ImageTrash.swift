@@ -96,6 +96,12 @@ package struct ImageTrash: Sendable {
         let entry = try await trashEntry(id)
         let name = other ?? entry.name
         try ImageSpec.checkName(name)
+        guard !entry.isFinal else {
+            throw RBDError(
+                errno: Errno.noEntry,
+                "image '\(store.displayName(entry.name))' cannot be restored, because it keeps only what its snapshots "
+                    + "and clones read: use one of those")
+        }
         guard !entry.isBeingRemoved, let header = try await store.header(of: id, name), !header.isBeingRemoved else {
             throw RBDError(
                 errno: Errno.noEntry,
@@ -200,10 +206,14 @@ package struct ImageTrash: Sendable {
         if try await store.storedClaim(name)?.id == id { try await FormerNames(store).clearStaleName(name) }
     }
 
-    /// Throws EBUSY when the entry has changed since it was read.
     private func setTrashState(_ state: TrashEntry.State, of id: String, _ entry: TrashEntry) async throws(RBDError) {
         var changed = entry
         changed.state = state
+        try await replace(entry, by: changed, of: id)
+    }
+
+    /// Throws EBUSY when the entry has changed since it was read.
+    func replace(_ entry: TrashEntry, by changed: TrashEntry, of id: String) async throws(RBDError) {
         let key = ImageNaming.idKey(id)
         for expected in [entry, changed] {
             let steps: [ObjectOperation] = .swap(key, from: expected.encoded, to: changed.encoded)
@@ -218,7 +228,7 @@ package struct ImageTrash: Sendable {
     }
 
     /// Removes these images from the trash. Returns the errors for images that cannot be removed. Those that are
-    /// kept for their dependents stay without an error.
+    /// kept for their dependents stay without an error, and lose the data that nobody can read.
     package func purge(
         _ selected: [(id: String, entry: TrashEntry)], isForced: Bool = true, progress: Progress? = nil
     ) async -> [RBDError] {
@@ -245,7 +255,8 @@ package struct ImageTrash: Sendable {
                 }
             }
         }
-        return failures
+        let parents = selected.filter(\.entry.isKeptForDependents).map(\.id)
+        return await failures + DeletedParents(store).reclaim(parents)
     }
 
     /// The image with this id, in the trash or not.
