@@ -18,6 +18,7 @@ extension RBDCommand {
         @OptionGroup var target: SnapshotOptionsGroup
         @Option(help: "Count only what has changed since this snapshot.") var fromSnap: Name?
         @Flag(help: "Add the space of snapshots to that of their images.") var mergeSnapshots = false
+        @Flag(help: "Show what the images in the trash hold, and for which snapshots and clones.") var deleted = false
         @Flag(help: "For scripts written for Ceph: it is exact anyway.") var exact = false
         @OptionGroup var clientOptions: ClientOptions
         /// The whole pool, if no image is named.
@@ -30,12 +31,24 @@ extension RBDCommand {
         var targets: [String] { get throws { [try pool?.description ?? target.imageOrSnapshotSpec.description] } }
 
         func run() async throws {
+            if deleted { return try await showDeleted() }
             if let location = try pool {
                 return try await clientOptions.images(in: location) { show(try await usage(of: $0)) }
             }
             let spec = try target.imageOrSnapshotSpec
             try await clientOptions.rbd {
                 show(try await usage(of: spec, in: Images(pool: try await $0.pool(spec.place))))
+            }
+        }
+
+        private func showDeleted() async throws {
+            guard let location = try pool, fromSnap == nil, target.snap == nil else {
+                throw CommandError(
+                    errno: EINVAL, "--deleted shows the whole trash: name no image or snapshot, only --pool")
+            }
+            try await clientOptions.images(in: location) { images in
+                let report = try await DeletedUsageReport(of: images)
+                clientOptions.output.show(report, as: XMLNames("stats")) { $0.table }
             }
         }
 
