@@ -43,6 +43,22 @@ import CSIController
         #expect(try await images.trash().count == 1)
     }
 
+    @Test func sweepFreesWhatADeletedVolumeGainedAfterItsSnapshot() async throws {
+        let snapshot = try await bench.snapshot(volume)
+        let info = try await images.resize("a", to: ByteCount(2 << 22))
+        _ = try await bench.pool.perform(
+            [.write(offset: 0, data: Bytes("more"))], on: info.object(at: 1 << 22),
+            in: SnapshotScope(context: info.header.context))
+        try await bench.delete(volume)
+        await bench.controller.maintenance.sweep()
+        #expect(!bench.pool.objects.names.contains { $0.hasPrefix(ImageNaming.dataMark) })
+        let saved = SnapshotScope(snap: info.header.snapshots[0].id)
+        let read = try await bench.pool.perform([.read(offset: 0, length: 4)], on: info.object(at: 0), in: saved)
+        #expect(read == [Bytes("data")])
+        try await bench.deleteSnapshot(snapshot)
+        #expect(bench.contents.isEmpty)
+    }
+
     @Test func restoresCannotOutrunTheBackgroundWork() async throws {
         let depth = VolumeLimits.immediateFlattenDepth
         _ = try await bench.restore(volume, times: depth)
