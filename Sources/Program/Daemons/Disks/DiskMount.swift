@@ -5,7 +5,8 @@ import Logging
 /// Mounts the file system of an OSD's device.
 enum DiskMount {
     /// After an error, the file system becomes read-only. The OSD then stops, and reports the reason to the monitors.
-    private static let options = "noatime,nosuid,nodev,errors=remount-ro"
+    /// Freed space is trimmed at once, because `fstrim.timer` looks only at the mounts in `/etc/fstab`.
+    private static let options = "noatime,nosuid,nodev,errors=remount-ro,discard"
 
     static func mount(_ device: String, at mountPoint: String) throws(CommandError) {
         try repairFileSystem(device)

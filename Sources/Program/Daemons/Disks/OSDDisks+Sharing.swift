@@ -1,5 +1,6 @@
 import Glibc
 import OSD
+import ObjectStore
 import Wire
 
 /// Divides a file system among the OSDs that share it.
@@ -26,10 +27,7 @@ extension OSDDisks {
         var space = statvfs()
         guard statvfs("\(directory)/\(disk)", &space) == 0 else { return nil }
         let osds = osds(on: disk)
-        let taken = osds.reduce(UInt64(0)) { sum, osd in
-            var block = stat()
-            return stat("\(directory)/\(osd)/block", &block) == 0 ? sum + UInt64(block.st_blocks) * 512 : sum
-        }
+        let taken = osds.reduce(0) { $0 + StoreDirectory.allocatedBytes(in: "\(directory)/\($1)") }
         return ByteCount((UInt64(space.f_bavail) * UInt64(space.f_frsize) + taken) / UInt64(osds.count))
     }
 }
