@@ -71,6 +71,12 @@ public protocol KeyValueStore: KeyReader {
     /// now. Returns the shortfall in bytes, for the rest of the reserve and for compactions. The store keeps running
     /// despite a shortfall, but space should be freed soon.
     func holdReserve(_ bytes: Int) -> Int
+
+    /// The size of the store's files at its last flush.
+    var storedBytes: Int { get }
+
+    /// Many keys were replaced or removed. The next `beginFlush` frees their space, if that is quick.
+    func compactAtNextFlush()
 }
 
 extension KeyReader {
@@ -98,4 +104,10 @@ extension KeyValueStore {
 
     /// In-memory stores cannot run out of space.
     public func holdReserve(_ bytes: Int) -> Int { 0 }
+
+    /// There are no files.
+    public var storedBytes: Int { 0 }
+
+    /// Removed keys take no space.
+    public func compactAtNextFlush() {}
 }

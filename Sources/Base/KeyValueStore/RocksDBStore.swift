@@ -37,6 +37,7 @@ public final class RocksDBStore: KeyValueStore {
     private let failed: WriteFailureGuard
     /// Bytes written since the last flush.
     private var unflushed = 0
+    private var isCompactionWanted = false
 
     /// Opens the store in `directory`; with `create` it is created. `wakeDescriptor` is an eventfd that is written to
     /// when a lookup, or a flush of `beginFlush`, ends.
@@ -248,9 +249,15 @@ public final class RocksDBStore: KeyValueStore {
 
     /// Writes and flushes on a separate thread.
     public func beginFlush(of changes: @escaping @Sendable () -> [KeyBatch]) {
-        flusher.begin(changes, unflushed: unflushed)
-        unflushed = 0
+        flusher.begin(changes, unflushed: unflushed, compacts: isCompactionWanted)
+        (unflushed, isCompactionWanted) = (0, false)
     }
+
+    /// The size of the tables.
+    public var storedBytes: Int { flusher.size }
+
+    /// Only a small store is compacted at once.
+    public func compactAtNextFlush() { isCompactionWanted = true }
 
     /// Returns the state of the flush thread.
     public func pollFlush() -> FlushState { flusher.poll() }
@@ -326,6 +333,8 @@ private final class Flusher: @unchecked Sendable {
     private var changes: (@Sendable () -> [KeyBatch])?
     /// Bytes written before the current flush, which also covers them.
     private var unflushed = 0
+    /// Whether the current flush ends with `compactAndCompress`.
+    private var compacts = false
     /// Whether automatic compaction is on. It is off while space is low, and until the free space has been checked.
     private var autoCompacts = false
     private let measured = Atomic<Int>(0)
@@ -353,12 +362,12 @@ private final class Flusher: @unchecked Sendable {
     /// The maximum size of a table with this many bytes of changes, compressed or not, including its index and filter.
     static func maxTableSize(for bytes: Int) -> Int { bytes + bytes / 4 }
 
-    func begin(_ changes: @escaping @Sendable () -> [KeyBatch], unflushed: Int) {
+    func begin(_ changes: @escaping @Sendable () -> [KeyBatch], unflushed: Int, compacts: Bool) {
         let before = state.withLock { $0 }
         precondition(before == .idle, "a flush begins while the last is \(before)")
         join()
         self.changes = changes
-        self.unflushed = unflushed
+        (self.unflushed, self.compacts) = (unflushed, compacts)
         state.withLock { $0 = .running }
         let argument = Unmanaged.passRetained(self).toOpaque()
         let result = pthread_create(
@@ -394,6 +403,7 @@ private final class Flusher: @unchecked Sendable {
                 try WriteBatch().write(batches, to: handle, writeOptions)
                 try RocksDBStore.flush(handle, flushOptions)
             }
+            if compacts { compactAndCompress() }
             reclaimSpace()
             finish(.done)
         } catch {
@@ -429,16 +439,29 @@ private final class Flusher: @unchecked Sendable {
             ?? true
         // Change the option only if there is space, because RocksDB then rewrites its options file.
         guard isPlenty != autoCompacts, (try? ballast.require(0)) != nil else { return isPlenty }
+        if setOption("disable_auto_compactions", to: isPlenty ? "false" : "true") { autoCompacts = isPlenty }
+        return isPlenty
+    }
+
+    /// From now on, compactions into the last level compress: the records of an object's versions have most checksums in
+    /// common. The tables of checkpoints stay plain. In a large store, automatic compaction leaves few outdated keys.
+    private func compactAndCompress() {
+        guard updateAutoCompaction() else { return }
+        _ = setOption("bottommost_compression", to: "kLZ4Compression")
+        if size <= RocksDBStore.maxCompactionBytes / 4 { rocksdb_compact_range(handle, nil, 0, nil, 0) }
+    }
+
+    private func setOption(_ name: String, to value: String) -> Bool {
         var message: UnsafeMutablePointer<CChar>?
-        "disable_auto_compactions".withCString { key in
-            (isPlenty ? "false" : "true").withCString { value in
-                var keys: [UnsafePointer<CChar>?] = [key]
+        name.withCString { name in
+            value.withCString { value in
+                var names: [UnsafePointer<CChar>?] = [name]
                 var values: [UnsafePointer<CChar>?] = [value]
-                rocksdb_set_options(handle, 1, &keys, &values, &message)
+                rocksdb_set_options(handle, 1, &names, &values, &message)
             }
         }
-        if let message { rocksdb_free(message) } else { autoCompacts = isPlenty }
-        return isPlenty
+        defer { rocksdb_free(message) }
+        return message == nil
     }
 
     /// Restores the ballast. While automatic compaction is off, also compacts manually if there are many files, or if

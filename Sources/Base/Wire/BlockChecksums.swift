@@ -16,8 +16,11 @@ public struct BlockChecksums: Sendable {
     }
 
     /// The checksum of blocks that have these checksums, in this order.
-    public func joined(_ checksums: [UInt32]) -> UInt32 {
-        var sum: UInt32 = 0
+    public func joined(_ checksums: [UInt32]) -> UInt32 { joined(checksums, after: 0) }
+
+    /// Like `joined`, after other bytes with the checksum `first`.
+    package func joined(_ checksums: some Sequence<UInt32>, after first: UInt32) -> UInt32 {
+        var sum = first
         for next in checksums {
             var joined = next
             for byte in 0..<4 {

@@ -99,6 +99,8 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     case sharedDeviceSessions = "fencing a device on a shared image"
     /// Heartbeats are padded, clients report the OSDs that they cannot reach, and the map has `OSDRecord.isAvoided`.
     case brokenLinks = "the handling of broken links"
+    /// Stores have format 8: they count their space, pack scattered blocks, and may have several block files.
+    case spaceCounts = "the count of space"
     /// The trash marks deleted parents as final, and sessions drop their cached blocks before a parent loses data.
     case reclaimedParents = "freeing the data of deleted parents"
 
@@ -126,7 +128,8 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
             .restoredSubvolumes, .subvolumeGroupQuotas, .subvolumeKeys, .slowOSDs, .deadHostDetection,
             .stretchMode, .parentCache, .compression, .dashboard, .webhook:
             11
-        case .attachmentOptions, .rollbackIndex, .sharedDeviceSessions, .brokenLinks, .reclaimedParents: 12
+        case .attachmentOptions, .rollbackIndex, .sharedDeviceSessions, .brokenLinks, .spaceCounts, .reclaimedParents:
+            12
         }
     }
 }

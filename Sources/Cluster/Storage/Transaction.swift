@@ -51,6 +51,9 @@ public struct Transaction: Sendable {
     /// The PG log entry for the operations: a PG key that is set after them. It is a separate field, so that adding it
     /// to a received transaction does not copy the operations. Not encoded.
     public var logEntry: (group: PGID, entry: KeyValue)?
+    /// True for a copy of existing data, which is unlikely to change soon. A store packs its scattered blocks at once.
+    /// This is not sent to other OSDs.
+    package var isCold = false
 
     @inlinable
     public init(_ operations: [Operation] = []) {
@@ -308,5 +311,13 @@ extension Transaction.Operation {
             object
         case .setPGKeys, .removePGKeys, .removeGroup: nil
         }
+    }
+}
+
+extension Transaction {
+    /// A transaction with `isCold`.
+    package init(cold operations: [Operation]) {
+        self.init(operations)
+        isCold = true
     }
 }

@@ -40,8 +40,7 @@ struct DamageReport {
         func fetch(_ finalBlock: UInt64, into target: UnsafeMutableRawBufferPointer) -> Bool {
             device.failure(ofReading: location(finalBlock) * UInt64(StoreLimits.blockSize), into: target) == nil
         }
-        try metadata.forEach(StoreKeys.unitTag) { key, value throws(WireError) in
-            let unit = try UnitRecord(value)
+        try metadata.forEachUnit { unit, number, index in
             for within in 0..<StoreLimits.blocksPerUnit where unit.has(within) {
                 let content: UnsafeRawBufferPointer?
                 if let piece = unit.compressedPiece(of: within) {
@@ -52,8 +51,7 @@ struct DamageReport {
                     guard finalBlock >= end || blocks.contains(finalBlock) else { continue }
                     content = fetch(finalBlock, into: buffer.bytes) ? UnsafeRawBufferPointer(buffer.bytes) : nil
                 }
-                let number = try StoreKeys.objectNumber(key)
-                let block = UnitRecord.blockNumber(try StoreKeys.unitIndex(key), within)
+                let block = UnitRecord.blockNumber(index, within)
                 let checksum = unit.checksums[within] ^ UnitRecord.seed(object: number, block: block)
                 if content.map({ Checksum.crc32c($0) }) != checksum { found[number, default: []].append(block) }
             }
@@ -61,7 +59,7 @@ struct DamageReport {
         guard !found.isEmpty else { return }
         try metadata.forEach(StoreKeys.objectTag) { key, value throws(WireError) in
             guard let blocks = found[try ObjectRecord(value).number] else { return }
-            objects.append(DamagedObject(object: try StoreKeys.objectID(key), blocks: blocks))
+            objects.append(DamagedObject(object: try StoreKeys.objectID(key), blocks: blocks.sorted()))
         }
     }
 }

@@ -53,6 +53,10 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     let writeback: Writeback<Device>
     let allocator: ExtentAllocator<Device, Keys>
     let workingSet: WorkingSet<Device, Keys>
+    let ledger = SpaceLedger()
+    let counter: SpaceCounter<Device, Keys>
+    let keyEditor: KeyEditor<Device, Keys>
+    let bounds: RecordBounds<Device, Keys>
     let reader: DataReader<Device>
     let coalescing: CoalescingPlanner<Device, Keys>
     let deduplicator: SnapshotDeduplicator<Device, Keys>
@@ -71,6 +75,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     var keyWriter = KeyBatchWriter(capacity: StoreLimits.keyBufferBytes)
     /// Whether the current transaction overwrites whole units in place.
     var isOverwritingUnits = false
+    /// The indices of the units whose blocks the current transaction packs at once.
+    var looseUnits: Set<Int> = []
     /// Empty between transactions.
     var directWrite = DirectWrite()
 
@@ -113,6 +119,10 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         workingSet = WorkingSet(
             device: device, keys: keys, geometry: geometry, buffers: buffers, cache: cache, recent: recent,
             writeback: writeback, metadata: metadata, allocator: allocator, options: options)
+        counter = SpaceCounter(
+            ledger: ledger, metadata: metadata, allocator: allocator, workingSet: workingSet, options: options)
+        keyEditor = KeyEditor(geometry: geometry, metadata: metadata, workingSet: workingSet, ledger: ledger)
+        bounds = RecordBounds(geometry: geometry, metadata: metadata, workingSet: workingSet)
         reader = DataReader(
             device: device, geometry: geometry, buffers: buffers, cache: cache, recent: recent, writeback: writeback)
         coalescing = CoalescingPlanner(
@@ -121,7 +131,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         estimator = SpaceEstimator(allocator: allocator, workingSet: workingSet)
         rewriter = Rewriter(
             device: device, geometry: geometry, metadata: metadata, allocator: allocator, workingSet: workingSet,
-            options: options)
+            ledger: ledger, options: options)
         throttle = WriteThrottle(allocator: allocator, estimator: estimator, rewriter: rewriter)
         recoveryCompressor = RecoveryCompressor(device: device)
     }
@@ -132,6 +142,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         // The journal may still hold blocks of extents that replay has freed.
         writeback.discard { !allocator.isInUse(block: $0) }
         try allocator.loadHoles()
+        try counter.loadLedger()
         try rewriter.loadPools()
         damage = try DamageReport(device: device, geometry: geometry, metadata: metadata) { writeback.location(of: $0) }
     }
@@ -172,12 +183,20 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         submit(token: token) { () throws(StoreError) in
             isOverwritingUnits = shouldOverwriteUnitsInPlace(transaction)
             try requireSpace(for: transaction)
-            try reserveRecordSpace(for: transaction)
+            // A large transaction gets a record of its own.
+            let bytes = try bounds.loggedBytes(of: transaction, overwritingUnits: isOverwritingUnits)
+            let limit = StoreLimits.largestTransaction(journal: superblock.journalLength)
+            if let batch = journal.currentBatch, batch.recordBytes + bytes > limit { closeBatch() }
             let batch = journal.currentOrNewBatch(nextObject: nextObject)
             let isLogged = transaction.logEntry != nil
             recoveryCompressor.selectUnits(of: transaction.operations)
-            for operation in transaction.operations { try apply(operation, isLogged: isLogged, to: batch, &keyWriter) }
-            if let (pg, entry) = transaction.logEntry { setPGKey(entry, of: pg, &keyWriter) }
+            if transaction.isCold, allocator.hasFormat8 { looseUnits = transaction.sparseUnits }
+            for operation in transaction.operations {
+                try apply(operation, isLogged: isLogged, to: batch, &keyWriter)
+                counter.chargeExtents(to: operation.object)
+            }
+            looseUnits = []
+            if let (pg, entry) = transaction.logEntry { keyEditor.setPGKey(entry, of: pg, &keyWriter) }
             return batch
         }
     }
@@ -268,8 +287,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     public var isCheckpointing: Bool { isCheckpointWanted || checkpoint != .idle }
 
     /// To be called about once a second. Refreshes the file system's free space, because a full store gets no writes
-    /// that would do so. In a second with few writes, it also advances the commit point, and starts checkpoints,
-    /// writeback and journal preparation.
+    /// that would do so. In a second with few writes, it also advances the commit point, starts checkpoints,
+    /// writeback and journal preparation, and returns free space to the file system.
     public func secondPassed() {
         let isQuiet = journal.secondPassed(directBytes: ownCounters.directBytes, superblock)
         secondsSinceRead += 1
@@ -280,15 +299,13 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         logEpoch()
         if isQuiet {
             requestCommitPoint()
+            if rewriter.takeFinishedWork() { compactKeys() }
             checkpointWhenIdle()
         }
         writeback.secondPassed(isQuiet: isQuiet)
         allocator.refreshGrowthLimit()
-        guard allocator.space.isMetadataShort, checkpoint == .idle, stopReason == nil else { return }
-        // Holes wait for the commit point, and there may be no later record to advance it.
-        if allocator.space.nextHoleLSN.map({ $0 > journal.durableCommitPoint }) ?? chooseAndLogHoles() {
-            requestCommitPoint()
-        }
+        allocator.retryFailedGrowth()
+        if isQuiet || allocator.space.isMetadataShort { returnFreeSpace() }
     }
 
     // MARK: - Internals
@@ -341,6 +358,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         advanceConversion()
         advanceCoalescing()
         advanceDeduplication()
+        if counter.isCounting { advanceCounting() }
         if rewriter.isActive { advanceRewriting() }
         // A transaction that has failed half-way must not be written.
         guard stopReason == nil else { return }

@@ -46,6 +46,10 @@ public struct StoreCounters: Hashable, Sendable {
     /// Whole units that were overwritten in place because the store was full.
     public var overwrittenUnits: UInt64 = 0
 
+    /// Bytes that reads and verifications have asked of the device.
+    public var readBytes: UInt64 = 0
+    /// Records of units that clones have replaced by shared ones.
+    public var sharedRecords: UInt64 = 0
     /// Blocks that a read found in the cache.
     public var cachedBlocks: UInt64 = 0
 

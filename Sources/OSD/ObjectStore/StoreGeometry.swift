@@ -33,7 +33,7 @@ package struct StoreGeometry {
     private func finalBlock(of block: Int, in piece: Piece) -> UInt64 {
         switch piece {
         case .extent(let extent): firstBlock(of: extent) + UInt64(block)
-        case .loose(let part, _, _): firstBlock(of: part)
+        case .loose(let part, let blocks, _): firstBlock(of: part) + UInt64(BlockMask.rank(of: block, in: blocks))
         case .compressed(let piece): aliases(ofPieceAt: piece.parts[0]).lowerBound + UInt64(block)
         }
     }

@@ -9,10 +9,8 @@ public enum StoreLimits {
 
     /// An object of at most this many bytes shares a unit with others.
     package static let maxSmallObjectBytes = unitSize - blockSize
-    /// A compressed piece is split into at most this many parts, so that it can fill gaps.
+    /// A compressed piece or a run of loose blocks is split into at most this many parts, so that it can fill gaps.
     static let maxPartsPerPiece = 3
-    /// A divided unit with at most this many blocks in use is worth emptying.
-    static let sparseUnitBlocks = 8
 
     /// Where the journal begins in the file; before it are the copies of the superblock.
     package static let journalStart: UInt64 = 64 << 10
@@ -173,6 +171,10 @@ public enum StoreLimits {
     static let holesPerCheckpoint = 256
     static let holesPunchedAtOnce = 4
     static let holesFilledAtOnce = 16
+    /// A store keeps an eighth of its size free instead of returning it, but at most this much.
+    static let maxSpareBytes: UInt64 = 1 << 30
+    /// An idle store keeps more than its owner asks to have ready. Otherwise it would punch and fill holes each second.
+    static let minIdleSpareBytes: UInt64 = 16 << 20
     /// Bytes of a hole.
     static var holeSize: Int { unitsPerHole * unitSize }
 

@@ -35,6 +35,8 @@ public struct StoreOptions: Sendable {
     public var fastDirectory: String?
     /// Pages of the map of units that one step of a conversion stores.
     public var pagesPerConversionStep = 512
+    /// About so many records of objects and units are counted in one step, when a store takes format 8.
+    public var recordsPerCountingStep = 1024
     /// A random number that no client knows; written at format. It prevents data from looking like journal records.
     public var salt: UInt64 = 0
     /// Bytes by which the data region is preallocated.

@@ -64,6 +64,13 @@ public protocol PGStore: AnyObject {
     /// Reads data; the result goes to the PG's `readCompleted`. It is undefined if the range changes meanwhile.
     func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for pg: PGSlot)
 
+    /// Like `read`, but the result is the checksum (u32) of each block. Blocks that the object shares with the version
+    /// `verified` are not read again, and none comes from a cache.
+    func verify(
+        _ object: ObjectID, offset: UInt64, length: Int, after verified: ObjectID, number: UInt32, for pg: PGSlot)
+
+    /// The store's count of a range, with its share of gaps; nil until the store has counted its data.
+    func space(in range: ObjectRange) -> SpaceCount?
     func size(of object: ObjectID) -> UInt64?
     /// The parts of a range of an object that hold data, in order; the rest reads as zeros.
     func extents(of object: ObjectID, offset: UInt64, length: UInt64) -> [Range<UInt64>]

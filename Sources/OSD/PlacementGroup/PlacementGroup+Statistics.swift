@@ -57,8 +57,9 @@ extension PlacementGroup {
     /// Numbers of objects and copies; zeros until the PG is activated.
     private var counts: PGStatistics.Counts {
         var counts = PGStatistics.Counts()
+        let (objects, bytes, details) = counter.reported
+        counts.details = details
         guard isActivated else { return counts }
-        let (objects, bytes) = counter.totals.reported
         (counts.objects, counts.bytes, counts.sharedBytes) = (objects, bytes.own, bytes.shared)
         counts.copies = counts.objects * UInt64(intervals.current.size)
         let others = salvager.partlyReadable.count {

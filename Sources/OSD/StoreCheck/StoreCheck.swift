@@ -66,7 +66,7 @@ package struct StoreContents: Hashable, Sendable, Codable {
 }
 
 /// Checks a store that no process has open: every key decodes and belongs to something, no unit belongs to two objects
-/// or is outside the device, the map of units agrees with their records, and every block of data matches its checksum.
+/// or is outside the device, the map of units and the counts of space agree with the records, and every block of data matches its checksum.
 ///
 /// The journal is replayed first, as at every startup: until then, the keys do not show what the store contains.
 /// Nothing else is written. Needs memory for every object, and eight bytes for every unit.
@@ -109,6 +109,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     private let decoder: FrameDecoder
     /// The totals according to the records.
     private var totals = CompressedTotals()
+    private var counts = CountCheck()
 
     /// Finds the superblock; throws when there is none.
     package init(device: Device, keys: Keys, report: @escaping (StoreFinding) -> Void) throws(StoreError) {
@@ -132,6 +133,9 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         holders = [UInt64](repeating: 0, count: contents.allUnits)
         try checkKeyTags()
         try checkPGs()
+        for tag in [StoreKeys.countedTag, StoreKeys.countTag] {
+            try forEach(tag) { check, key, value throws(WireError) in try check.counts.load(key: key, value: value) }
+        }
         try checkObjects()
         try checkOmaps()
         try readReferences()
@@ -141,6 +145,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         checkReferences()
         checkAllocationMap()
         try checkCompressedTotals()
+        try checkCounts()
     }
 
     private mutating func reportFinding(
@@ -249,12 +254,13 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
             if let other = check.owners[record.number] {
                 check.reportFinding(.metadata, id, "it has the number \(record.number) of object \(other.id)")
             }
+            check.counts.addObject(id, record, bytes: key.count + value.count)
             check.owners[record.number] = Owner(id: id, size: record.size, mayHaveOmap: record.mayHaveOmap)
         }
     }
 
     private mutating func checkOmaps() throws(StoreError) {
-        try forEach(StoreKeys.omapTag) { check, key, _ throws(WireError) in
+        try forEach(StoreKeys.omapTag) { check, key, value throws(WireError) in
             var reader = ByteReader(key)
             _ = try reader.readU8()
             let number = try reader.readU64().byteSwapped
@@ -262,6 +268,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
             guard let owner = check.owners[number] else {
                 return check.reportFinding(.orphan, nil, "an omap key of object number \(number), which does not exist")
             }
+            check.counts.add(key.count + value.count, to: \.omap, of: owner.id)
             if !owner.mayHaveOmap {
                 check.reportFinding(.orphan, owner.id, "it has an omap key, and its record says that there is none")
             }
@@ -309,10 +316,34 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Takes the map from the records, as the next start will.
     private mutating func rebuildAllocationMap() throws(StoreError) {
-        try forEach(StoreKeys.unitTag) { check, _, value throws(WireError) in
-            try UnitRecord(value).forEachExtent { extent throws(WireError) in try check.addToMap(extent, references: 1)
+        try forEachUnit { check, unit, _, _, _ throws(WireError) in
+            try unit.forEachExtent { extent throws(WireError) in try check.addToMap(extent, references: 1) }
+        }
+    }
+
+    /// Passes every unit of every object to `body`, with the object's number and the unit's index.
+    private mutating func forEachUnit(
+        _ body: (inout Self, UnitRecord, UInt64, Int, _ isShared: Bool) throws(WireError) -> Void
+    ) throws(StoreError) {
+        try forEach(StoreKeys.unitTag) { check, key, value throws(WireError) in
+            try body(&check, UnitRecord(value), StoreKeys.objectNumber(key), StoreKeys.unitIndex(key), false)
+        }
+        try forEach(StoreKeys.objectTag) { check, key, value throws(WireError) in
+            // `checkObjects` has reported the records that cannot be decoded.
+            guard let record = try? ObjectRecord(value) else { return }
+            for slot in record.usedSlots {
+                let shared = try? check.keys.value(StoreKeys.sharedRecord(key, slot))
+                try body(
+                    &check, UnitRecord(shared: shared, in: slot, for: record.number), record.number, slot.index, true)
             }
         }
+    }
+
+    private mutating func checkCounts() throws(StoreError) {
+        try forEach(StoreKeys.sharedRecordTag) { check, key, value throws(WireError) in
+            check.counts.add(key.count + value.count, to: \.metadata, of: try StoreKeys.decodeSharedRecord(key).head)
+        }
+        for line in counts.differences { reportFinding(.space, nil, line) }
     }
 
     private mutating func addToMap(_ extent: UnitExtent, references: UInt32) throws(WireError) {
@@ -363,12 +394,11 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
 
     private mutating func checkUnits(readingData: Bool, _ progress: (Double) -> Void) throws(StoreError) {
         let total = max(1, contents.allUnits)
-        try forEach(StoreKeys.unitTag) { check, key, value throws(WireError) in
-            var reader = ByteReader(key)
-            _ = try reader.readU8()
-            let number = try reader.readU64().byteSwapped
-            let index = try StoreKeys.unitIndex(key)
-            let unit = try UnitRecord(value)
+        try forEachUnit { check, unit, number, index, isShared in
+            if let owner = check.owners[number] {
+                check.counts.addBlocks(unit.present, ofUnit: index, in: owner.id, number: number, size: owner.size)
+                check.counts.add(isShared ? 0 : unit.storedBytes, to: \.metadata, of: owner.id)
+            }
             check.contents.blocks += unit.present.nonzeroBitCount
             guard check.hasValidExtent(unit, number, index) else { return }
             if readingData { check.verify(unit, number, index) }
@@ -419,6 +449,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         let isListed = extent.isPart ? unseenParts.remove(extent) != nil : unseenUnits[Int(extent.unit)]
         if !extent.isPart { unseenUnits[Int(extent.unit)] = false }
         guard let holder = claimExtent(extent, number) else {
+            if let owner { counts.add(Int(extent.count) * StoreLimits.blockSize, to: \.allocated, of: owner) }
             if conversion.isMapped(extent), !isListed {
                 reportFinding(.space, owner, "unit \(index) is at \(extent), which the map of units lists as free")
             }

@@ -43,6 +43,8 @@ package enum ProcessRunner {
         #endif
         // If a peer disconnects, a write must fail, and the process must not end.
         signal(SIGPIPE, SIG_IGN)
+        // A file that reaches a size limit gives an error instead of ending the process.
+        signal(SIGXFSZ, SIG_IGN)
         CrashReporter.install(for: name)
         defer { CrashReporter.willExit() }
         raiseOpenFileLimit()

@@ -41,6 +41,35 @@ import Wire
         return buffer
     }
 
+    @Test(arguments: [false, true]) func operationsCrossTheEndsOfFiles(withoutRing: Bool) throws {
+        try withFile(withoutRing) { device, path in
+            let further = [1 << 20, 2 << 20].map { "\(path).from-\($0)" }
+            defer { for file in further { unlink(file) } }
+            try device.growNow(to: 1 << 20)
+            #expect(device.beginNextFile())
+            #expect(!device.beginNextFile(), "an empty file cannot have reached a limit")
+            device.grow(to: 2 << 20, tag: 1)
+            #expect(try completions(device, 1) == [1: 0] && device.beginNextFile())
+            try device.growNow(to: 3 << 20)
+            let parts = [filled(3, 1), filled(2, 2)], back = filled(5, 0), start: UInt64 = 1 << 20 - 8192
+            let expected = parts.flatMap { Array($0.bytes) }
+            device.write(parts.map { UnsafeRawBufferPointer($0.bytes) }, at: start, durable: true, tag: 2)
+            device.punch(at: 2 << 20 - 4096, count: 8192, tag: 3)
+            #expect(try completions(device, 2) == [2: 5 * 4096, 3: 0])
+            device.read(into: back.bytes, at: start, tag: 4)
+            device.flush(tag: 5)
+            #expect(try completions(device, 2) == [4: 5 * 4096, 5: 0] && Array(back.bytes) == expected)
+            try device.writeNow(UnsafeRawBufferPointer(back.bytes), at: start + 1 << 20)
+
+            let reopened = try FileDevice(path: path, withoutRing: withoutRing), again = filled(5, 0)
+            try reopened.readNow(into: again.bytes, at: start + 1 << 20)
+            #expect(reopened.size == 3 << 20 && Array(again.bytes) == expected)
+            truncate(further[0], 4096)
+            #expect(try FileDevice(path: path, withoutRing: withoutRing).size == 1 << 20 + 4096)
+            withExtendedLifetime(parts) {}
+        }
+    }
+
     /// More writes than may be in flight at once. They precede the first `submit`, which another thread may call later.
     @Test(arguments: [false, true]) func blockingBatchWritesAllBuffers(withoutRing: Bool) throws {
         try withFile(withoutRing) { device, path in

@@ -45,6 +45,8 @@ struct Harness {
     /// The settings that each opened store gets.
     var compression: (policies: [PoolID: CompressionPolicy], delay: Int)?
 
+    private var countsSpace = false
+
     private struct PendingRead {
         var object: ObjectID
         var offset: Int
@@ -88,7 +90,15 @@ struct Harness {
         applyCompression()
     }
 
+    /// Lets the store take format 8, also at later starts.
+    mutating func pack(delay: Int = 0) {
+        countsSpace = true
+        compression = (compression?.policies ?? [:], delay)
+        applyCompression()
+    }
+
     private func applyCompression() {
+        if countsSpace { store.enableSpaceCounts() }
         if let compression { store.setCompression(compression.policies, delaySeconds: compression.delay) }
     }
 
@@ -101,6 +111,29 @@ struct Harness {
             if !store.isRewriting { return }
         }
         throw Failure("rewriting does not end: \(store.compressionUsage), \(store.counters)")
+    }
+
+    /// Commits a transaction, and forgets the earlier states.
+    mutating func commit(_ operations: Transaction.Operation...) throws { try commit(Transaction(operations)) }
+
+    mutating func commit(_ transaction: Transaction) throws {
+        try submit(transaction)
+        try settle()
+        (states, submitted, committed) = (states.suffix(1), 0, 0)
+    }
+
+    mutating func pass(seconds: Int) throws {
+        for _ in 0..<seconds {
+            store.secondPassed()
+            try settle()
+        }
+    }
+
+    /// Compares the store with the model, and checks it offline.
+    mutating func verify() throws {
+        try compareRunning()
+        let found = try findings()
+        guard found.isEmpty else { throw Failure("the check finds \(found)") }
     }
 
     mutating func drain() throws {
@@ -379,6 +412,11 @@ struct Harness {
 
     mutating func read(_ id: ObjectID, offset: UInt64, length: Int) throws -> Bytes {
         store.read(id, offset: offset, length: length, token: 99)
+        return try resultOfRead()
+    }
+
+    /// Waits for the read with the token 99.
+    mutating func resultOfRead() throws -> Bytes {
         store.endOfTurn()
         var result: Result<Bytes, StoreError>?
         var rounds = 0

@@ -121,6 +121,8 @@ struct Workload {
     var hasVersions = false {
         didSet { if hasVersions { objects += Self.versions } }
     }
+    /// Clones only versions of one object, as format 8 requires, and also sets the attribute that counts depend on.
+    var isCountable = false
     private static let versions = ((1...5).map { SnapID($0) } + [.head]).map {
         ObjectID(pool: PoolID(1), hash: 77, name: ObjectName("versioned"), snap: $0)
     }
@@ -178,9 +180,34 @@ struct Workload {
         return (0..<number(60..<90)).map { KeyValue(Bytes("key\(first).\($0)"), bytes(3)) }
     }
 
+    private mutating func cloneTarget(of object: ObjectID) -> ObjectID {
+        let all = objects.filter { !isCountable || $0.isSameObject(as: object) }
+        return all[number(0..<all.count)]
+    }
+
+    /// The attribute in which a PG says which blocks a version has inherited.
+    static func snapshots(of version: ObjectID, overlap: Bytes) -> Transaction.Operation {
+        let value = Bytes.encoding { writer in
+            writer.versioned(1) { w in
+                version.snap == .head ? w.writeU64(1) : w.writeU32(0)
+                w.writeBytes(overlap)
+            }
+        }
+        return .setAttribute(version, name: VersionAttributes.snapshots, value: value)
+    }
+
+    private mutating func countedAttribute(of object: ObjectID) -> Transaction.Operation {
+        switch number(0..<8) {
+        case 0: .removeAttribute(object, name: VersionAttributes.snapshots)
+        case 1: .removeAttribute(object, name: VersionAttributes.layout)
+        case 2: .setAttribute(object, name: VersionAttributes.layout, value: bytes(number(0..<100)))
+        default: Self.snapshots(of: object, overlap: bytes(number(0..<14)))
+        }
+    }
+
     /// Mostly with equal alignment, so that units can be shared. Often extends to the end of the object.
     private mutating func cloneRange(_ object: ObjectID) -> Transaction.Operation {
-        let target = objects[number(0..<objects.count)]
+        let target = cloneTarget(of: object)
         let (offset, length) = range()
         let count = UInt64([length, 65536 * number(1..<5), largestObject][number(0..<3)])
         switch number(0..<4) {
@@ -217,9 +244,10 @@ struct Workload {
         if wholeUnits {
             return .write(object, offset: UInt64(number(0..<4) * 65536), data: bytes(65536 * number(1..<3)))
         }
+        if isCountable, number(0..<10) == 0 { return countedAttribute(of: object) }
         if hasVersions, number(0..<3) > 0 { return operationOnVersions() }
         switch number(0..<32) {
-        case 24...26: return .clone(object, to: objects[number(0..<objects.count)])
+        case 24...26: return .clone(object, to: cloneTarget(of: object))
         case 27, 28: return cloneRange(object)
         case 29:
             let (a, b) = (key(), key())

@@ -14,21 +14,8 @@ private func object(_ number: Int) -> ObjectID {
 extension Harness {
     fileprivate var saved: CompressionUsage { store.compressionUsage[pool] ?? CompressionUsage() }
 
-    fileprivate mutating func commit(_ operations: Transaction.Operation...) throws {
-        try submit(Transaction(operations))
-        try settle()
-        (states, submitted, committed) = (states.suffix(1), 0, 0)
-    }
-
     fileprivate mutating func write(_ number: Int, at offset: Int = 0, _ count: Int) throws {
         try commit(.write(object(number), offset: UInt64(offset), data: workload.bytes(count)))
-    }
-
-    fileprivate mutating func pass(seconds: Int) throws {
-        for _ in 0..<seconds {
-            store.secondPassed()
-            try settle()
-        }
     }
 
     /// Writes as a primary does. The device works only while the write waits. False for ENOSPC.
@@ -56,11 +43,6 @@ extension Harness {
     /// Slows the rewriter to its lowest pace.
     fileprivate mutating func keepBusy() throws {
         for _ in 0..<20 { _ = try read(object(1), offset: 4 << 20, length: 4 << 20) }
-    }
-
-    fileprivate mutating func verify() throws {
-        try compareRunning()
-        #expect(try findings() == [])
     }
 }
 

@@ -19,7 +19,8 @@ final class TestHost: PGHost, ShardHolderHost {
     var epoch = Epoch(1)
     var early: [(from: OSDID, message: PGMessage)] = []
     var earlyRequests: [(OperationRequest, SessionID)] = []
-    var reads: [(ObjectID, UInt64, Int, UInt32, PGSlot)] = []
+    /// The last element is set for a verification.
+    var reads: [(ObjectID, UInt64, Int, UInt32, PGSlot, ObjectID?)] = []
     var reservations: [(kind: ReservationKind, pg: PGSlot, isGranted: Bool)] = []
     var recoveries = 0
     var starved: [PGSlot] = []
@@ -167,8 +168,14 @@ final class TestHost: PGHost, ShardHolderHost {
     }
     func commit(_ change: Overwrite, for pg: PGSlot) { commit(change.transaction, for: pg) }
     func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for pg: PGSlot) {
-        reads.append((object, offset, length, number, pg))
+        reads.append((object, offset, length, number, pg, nil))
     }
+    func verify(
+        _ object: ObjectID, offset: UInt64, length: Int, after verified: ObjectID, number: UInt32, for pg: PGSlot
+    ) {
+        reads.append((object, offset, length, number, pg, verified))
+    }
+    func space(in range: ObjectRange) -> SpaceCount? { nil }
     func load(_ need: StoreNeed, number: UInt32, for pg: PGSlot) -> Bool {
         guard mustLoad(need) else { return true }
         loads.append((number, pg))
@@ -312,14 +319,22 @@ final class TestHost: PGHost, ShardHolderHost {
     }
 
     func completeRead(at index: Int) {
-        let (object, offset, length, number, slot) = reads.remove(at: index)
-        let outcome = outcome(ofReading: object, offset: offset, length: length)
+        let (object, offset, length, number, slot, verified) = reads.remove(at: index)
+        var outcome = outcome(ofReading: object, offset: offset, length: length, mayUseCache: verified == nil)
+        if verified != nil, case .data(let data) = outcome {
+            let blocks = stride(from: 0, to: data.count, by: 4096).map {
+                Bytes(
+                    (data[$0..<min(data.count, $0 + 4096)].array + repeatElement(0, count: 4096)).prefix(4096).map(
+                        \.self))
+            }
+            outcome = .data(.encoding { for block in blocks { $0.writeU32(Checksum.crc32c(block)) } })
+        }
         slot == .shardHolder
             ? shardHolder.readCompleted(number, outcome) : pgs[Int(slot.index)].readCompleted(number, outcome)
     }
 
-    private func outcome(ofReading object: ObjectID, offset: UInt64, length: Int) -> ReadOutcome {
-        let isCached = hasAllBlocksCached && length <= 64 << 10
+    private func outcome(ofReading object: ObjectID, offset: UInt64, length: Int, mayUseCache: Bool) -> ReadOutcome {
+        let isCached = mayUseCache && hasAllBlocksCached && length <= 64 << 10
         if !isCached, store.badRanges[object]?.overlaps(offset..<offset + UInt64(length)) == true {
             return .failed("bad checksum")
         }

@@ -29,7 +29,7 @@ import Wire
         // PGs and objects
         BlockRead.self, InconsistencyListing.self, InconsistentObject.self, LeasePromise.self, MissingObject.self,
         NotifyResult.self, PGReport.self, Protocol.ObjectLock.Request.self, Protocol.ObjectLock.State.self,
-        ScrubEntry.self, ScrubRecord.self, UnfoundListing.self, UnfoundObject.self, Watcher.self,
+        ScrubEntry.self, ScrubRecord.self, SpaceCount.self, UnfoundListing.self, UnfoundObject.self, Watcher.self,
         // Sessions and sites
         Hello.self, Identity.self, SiteTerm.self, SiteToken.self, Welcome.self, WitnessSetting.self,
         // Monitors

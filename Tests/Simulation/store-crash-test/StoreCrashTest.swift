@@ -22,7 +22,8 @@ struct StoreCrashTest {
     var variant = Variant.plain
     var acknowledged: UInt64 = 0
     var options = StoreOptions()
-    /// A plain store begins in format 5, and is converted after so many transactions.
+    /// A plain store begins in format 5, and is converted after so many transactions. After twice as many, every store
+    /// takes format 8.
     private static let convertsAfter: UInt64 = 500
 
     static func main() {
@@ -104,9 +105,9 @@ struct StoreCrashTest {
             owner.store.allowConversion($0 > Self.convertsAfter && $0 % 64 < 8)
             return workload.transaction($0)
         } turnEnds: { next in
-            guard variant != .plain else { return }
+            if next > 2 * Self.convertsAfter { owner.store.enableSpaceCounts() }
             let policy = CompressionPolicy(algorithm: next / 2000 % 2 == 0 ? .lz4 : .zstd)
-            owner.store.setCompression([Workload.pg.pool: policy], delaySeconds: 0)
+            owner.store.setCompression(variant == .plain ? [:] : [Workload.pg.pool: policy], delaySeconds: 0)
             if turns % 4 == 0 { owner.store.secondPassed() }
             turns += 1
         } acknowledged: { number in

@@ -185,7 +185,7 @@ extension DaemonOption {
     /// When data counts as cold.
     package static let compressionDelay = DaemonOption(
         .osds, "osd_compression_delay", .seconds(1...86400), standard: "60",
-        "How long data must be unchanged before it is compressed."
+        "How long data must be unchanged before it is compressed or packed."
     ).requiring(.compression)
     /// How much memory an OSD takes.
     package static let memoryTarget = {

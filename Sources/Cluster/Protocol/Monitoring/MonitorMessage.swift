@@ -202,6 +202,8 @@ public struct OSDStatistics: Sendable, WireRecord {
     package var recoveringMembers: [OSDID] = []
     /// An entry for each pool that the OSD compresses, or of which it has compressed data.
     public var compression: [PoolID: CompressionUsage] = [:]
+    /// Nil from OSDs of earlier releases.
+    package var space: StoreSpace?
 
     /// The traffic of clients in a pool.
     public struct PoolTraffic: Hashable, Sendable, WireRecord {
@@ -246,7 +248,7 @@ public struct OSDStatistics: Sendable, WireRecord {
     }
 
     public init(fields: inout Fields<Self>) throws(WireError) {
-        let declared = try fields.versioned("OSD statistics", supported: 23) {
+        let declared = try fields.versioned("OSD statistics", supported: 24) {
             SectionVersion(!$0.takesKey ? 6 : !$0.changesKey ? 8 : $0.neededVersion, compatible: 3)
         }
         (takesKey, changesKey) = (declared >= 7, declared >= 9)
@@ -290,6 +292,10 @@ public struct OSDStatistics: Sendable, WireRecord {
             recoveringMembers = try fields.next(\.recoveringMembers, atMost: MapLimits.osds)
         }
         if version >= 23 { compression = try fields.next(\.reportedCompression, atMost: MonitorLimits.pools) }
+        if version >= 24 {
+            space = try fields.next(\.space)
+            try codeCounts(\.details, &fields)
+        }
     }
 
     /// Reads or writes one count of each PG, for counts that are newer than the encoding of `PGStatistics`.
@@ -305,6 +311,7 @@ public struct OSDStatistics: Sendable, WireRecord {
 
     /// The lowest version, from 18 on, that has all fields in use.
     private var neededVersion: UInt8 {
+        if space != nil || groups.contains(where: { $0.counts.details != nil }) { return 24 }
         if !compression.isEmpty { return 23 }
         if latencies != nil || !recoveringMembers.isEmpty { return 22 }
         if !linkFaults.isEmpty { return 21 }

@@ -116,7 +116,7 @@ public struct PGStatistics: Hashable, Sendable, WireRecord {
 
     /// Counts of objects and of their copies.
     public struct Counts: Hashable, Sendable {
-        /// Objects, and their bytes.
+        /// Objects, and their bytes: see `SpaceCount.data`, or below level 12 their sizes.
         public var objects: UInt64 = 0
         public var bytes: UInt64 = 0
         /// Bytes that versions of objects have in common. `bytes` counts them once. Below level 11, a backfill sends each
@@ -128,6 +128,8 @@ public struct PGStatistics: Hashable, Sendable, WireRecord {
         /// In an erasure-coded pool, the data in shards, without holes; nil from OSDs of earlier releases. `OSDStatistics`
         /// encodes this, too.
         package var codedBytes: UInt64?
+        /// Nil from OSDs of earlier releases.
+        package var details: CountDetails?
         /// Copies that should exist.
         public var copies: UInt64 = 0
         /// Copies that are missing.

@@ -20,7 +20,7 @@ public final class FlatWrite: Sendable {
 
     /// The attributes in which a PG keeps an object's info and its snap set.
     package static var infoAttribute: Name { "_" }
-    package static var snapshotsAttribute: Name { "snapset" }
+    package static var snapshotsAttribute: Name { VersionAttributes.snapshots }
 
     /// - Parameter stored: `entry` with its key.
     package init(

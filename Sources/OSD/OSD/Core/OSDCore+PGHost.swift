@@ -100,6 +100,15 @@ extension OSDCore: PGHost {
         environment.store.read(object, offset: offset, length: length, token: token)
     }
 
+    public func verify(
+        _ object: ObjectID, offset: UInt64, length: Int, after verified: ObjectID, number: UInt32, for pg: PGSlot
+    ) {
+        let token = UInt64(pg.index) << 32 | UInt64(number)
+        environment.store.verify(object, offset: offset, length: length, after: verified, token: token)
+    }
+
+    public func space(in range: ObjectRange) -> SpaceCount? { environment.store.space(in: range) }
+
     public func load(_ need: StoreNeed, number: UInt32, for pg: PGSlot) -> Bool {
         let isLoaded = environment.store.load(need, token: UInt64(pg.index) << 32 | UInt64(number))
         if let reason = environment.store.stopReason { stop(after: reason) }

@@ -496,6 +496,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         result.classes = classes.loaded
         result.conversion = environment.store.conversionState
         result.compression = environment.store.compressionUsage
+        result.space = StoreSpace(of: environment.store, map)
         (result.wallSeconds, result.repairs) = (environment.wallNanoseconds / 1_000_000_000, repairs)
         let slowWrite = reservations.settings.slowWrite
         result.addPerformance(pace, of: hosted.all.filter(\.isPrimary), slowAfter: slowWrite)

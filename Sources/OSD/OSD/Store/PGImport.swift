@@ -46,7 +46,7 @@ struct PGImport {
                 progress(summary.objects)
             case .data(let offset, let bytes):
                 guard let object else { throw Self.changed }
-                try owner.submit(Transaction([.write(object, offset: offset, data: bytes)]))
+                try owner.submit(Transaction(cold: [.write(object, offset: offset, data: bytes)]))
                 summary.dataBytes += UInt64(bytes.count)
             case .zeros(let range):
                 guard let object else { throw Self.changed }

@@ -119,6 +119,9 @@ public protocol BlockDevice: AnyObject {
     /// not change.
     func fill(at offset: UInt64, count: Int, tag: IOTag)
 
+    /// Lets further growth go to a new file, because the last one cannot be longer. False if that is not possible.
+    func beginNextFile() -> Bool
+
     /// Runs a computation off the event loop. It completes like any other operation, and never fails.
     func compute(_ work: @escaping @Sendable () -> Void, tag: IOTag)
     /// Submits the queued operations.
@@ -145,6 +148,7 @@ extension BlockDevice {
     /// The metadata store shares the device's file system.
     public var metadataSpace: UInt64? { nil }
     public func shareFileSystem() -> Int { 1 }
+    public func beginNextFile() -> Bool { false }
 
     /// For devices that measure nothing.
     public func takeActivity() -> DeviceActivity { DeviceActivity() }

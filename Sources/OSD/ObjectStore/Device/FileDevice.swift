@@ -17,10 +17,15 @@ public final class FileDevice: BlockDevice {
     /// The eventfd to watch. It belongs to the device.
     public let eventDescriptor: Int32
 
-    /// The file size in bytes. The whole file is allocated.
+    /// The size in bytes. All of it is allocated, except for holes.
     public private(set) var size: UInt64
+    private let files: DataFiles
+    /// The first file.
     private let descriptor: Int32
     private let path: String
+    /// Where the second file begins, if there is one. Operations before it need no lookup.
+    private var firstFileEnd: UInt64
+    private var splits = SplitOperations()
     /// The file that holds the journal's ring, if it is separate from the block file.
     let journal: JournalFile?
     private let engine: Engine
@@ -30,7 +35,7 @@ public final class FileDevice: BlockDevice {
     private(set) var warnings: [String] = []
     /// Bytes that are kept free, because some allocated data needs new space when it is overwritten.
     private var reservedBytes: UInt64 = 0
-    private lazy var claims = SpaceClaims(directory: path.lastIndex(of: "/").map { String(path[...$0]) } ?? ".")
+    private lazy var claims = SpaceClaims(directory: DataFiles.directory(of: path))
     private let unsafeNoFlush: Bool
     /// Vectors of the writes queued since the last submission. The kernel has copied them when the submission returns.
     private var vectors: [UnsafeMutablePointer<iovec>] = []
@@ -48,6 +53,8 @@ public final class FileDevice: BlockDevice {
         /// The file system's free space when the growth began.
         var freeBytesAtStart: UInt64
     }
+    /// The errno of the last growth that failed.
+    private var growthError = ENOSPC
     private var queueError: Int32 = 0
     private let reaped = UnsafeMutablePointer<nacre_completion>.allocate(capacity: FileDevice.reapLimit)
 
@@ -68,22 +75,16 @@ public final class FileDevice: BlockDevice {
     convenience init(path: String, journal: JournalFile?, create: Bool = false, unsafeNoFlush: Bool, withoutRing: Bool)
         throws(DeviceError)
     {
-        let opened = nacre_open_direct(path, create ? 1 : 0)
-        guard opened >= 0 else { throw .fromErrno("cannot open \(path)") }
         try self.init(
-            opened: opened, path: path, journal: journal, unsafeNoFlush: unsafeNoFlush, withoutRing: withoutRing)
+            files: DataFiles(path: path, create: create), journal: journal, unsafeNoFlush: unsafeNoFlush,
+            withoutRing: withoutRing)
     }
 
-    /// Uses an open file, whose descriptor belongs to the device from now on.
-    private init(opened: Int32, path: String, journal: JournalFile?, unsafeNoFlush: Bool, withoutRing: Bool)
-        throws(DeviceError)
-    {
-        var info = stat()
-        let events = fstat(opened, &info) == 0 ? nacre_eventfd() : -1
-        guard events >= 0 else {
-            defer { close(opened) }
-            throw .fromErrno("cannot use \(path)")
-        }
+    private init(files: DataFiles, journal: JournalFile?, unsafeNoFlush: Bool, withoutRing: Bool) throws(DeviceError) {
+        let (opened, path) = (files.all[0].descriptor, files.all[0].path)
+        size = try files.measureSize()
+        let events = nacre_eventfd()
+        guard events >= 0 else { throw .fromErrno("cannot use \(path)") }
         var error: Int32 = 0
         if withoutRing {
             engine = .threads(FileOperation.makeThreadPool(eventDescriptor: events))
@@ -103,9 +104,9 @@ public final class FileDevice: BlockDevice {
                 + "container's seccomp profile"
         }
         descriptor = opened
-        (self.path, self.journal) = (path, journal)
+        (self.files, self.path, self.journal) = (files, path, journal)
+        firstFileEnd = files.all.dropFirst().first?.start ?? .max
         eventDescriptor = events
-        size = UInt64(info.st_size)
         self.unsafeNoFlush = unsafeNoFlush
     }
 
@@ -115,7 +116,6 @@ public final class FileDevice: BlockDevice {
         case .ring(let ring): nacre_ring_destroy(ring)
         case .threads(let threads): threads.end()
         }
-        close(descriptor)
         close(eventDescriptor)
         for vector in vectors { vector.deallocate() }
         reaped.deallocate()
@@ -133,16 +133,32 @@ public final class FileDevice: BlockDevice {
         }
     }
 
-    private var descriptors: [Int32] { [descriptor] + (journal.map { [$0.descriptor] } ?? []) }
+    private var descriptors: [Int32] { files.all.map(\.descriptor) + (journal.map { [$0.descriptor] } ?? []) }
 
-    /// Maps a device offset to a file and an offset in that file. No operation spans two files.
+    /// Maps an offset before `firstFileEnd` to a file and an offset in that file. No operation crosses the journal's ends.
     @inline(__always)
     private func fileAndOffset(_ offset: UInt64) -> (file: Int32, offset: UInt64) {
         guard let journal, journal.range.contains(offset) else { return (descriptor, offset) }
         return (journal.descriptor, offset - journal.range.lowerBound)
     }
 
-    private func path(of file: Int32) -> String { file == descriptor ? path : journal?.path ?? path }
+    /// The parts of the files that hold a range, including the journal's file.
+    private func parts(at offset: UInt64, count: Int) -> [DataFiles.Part] {
+        guard let journal, journal.range.contains(offset) else { return files.parts(at: offset, count: count) }
+        let file = DataFiles.File(descriptor: journal.descriptor, path: journal.path, start: journal.range.lowerBound)
+        return [DataFiles.Part(file: file, offset: offset - file.start, range: 0..<count)]
+    }
+
+    private func path(of file: Int32) -> String {
+        files.all.first { $0.descriptor == file }?.path ?? journal?.path ?? path
+    }
+
+    /// Creates the file, and waits for that.
+    public func beginNextFile() -> Bool {
+        guard growing == nil, (try? files.append(at: size)) != nil else { return false }
+        firstFileEnd = files.all[1].start
+        return true
+    }
 
     private var space: FileSpace { FileSpace(descriptor: descriptor, path: path) }
 
@@ -188,55 +204,74 @@ public final class FileDevice: BlockDevice {
         return fstatvfs(file, &info) == 0 ? UInt64(info.f_bavail) * UInt64(info.f_frsize) : 0
     }
 
-    private func queue(_ operation: FileOperation, on file: Int32, tag: IOTag) {
-        if case .threads(let threads) = engine { threads.queue((operation, file, tag)) }
-    }
-
     private func checkQueueResult(_ result: Int32) {
         if result < 0 && queueError == 0 { queueError = -result }
     }
 
+    private func queue(_ operation: FileOperation, on file: Int32, tag: IOTag) {
+        guard case .ring(let ring) = engine else {
+            if case .threads(let threads) = engine { threads.queue((operation, file, tag)) }
+            return
+        }
+        switch operation {
+        case .write(let parts, let offset, let durable):
+            let vector = UnsafeMutablePointer<iovec>.allocate(capacity: parts.count)
+            for (n, part) in parts.enumerated() {
+                vector[n] = iovec(iov_base: UnsafeMutableRawPointer(mutating: part.baseAddress), iov_len: part.count)
+            }
+            vectors.append(vector)
+            checkQueueResult(nacre_ring_writev(ring, file, vector, UInt32(parts.count), offset, durable ? 1 : 0, tag))
+        case .read(let buffer, let offset):
+            checkQueueResult(nacre_ring_read(ring, file, buffer.baseAddress, UInt32(buffer.count), offset, tag))
+        case .flush: checkQueueResult(nacre_ring_datasync(ring, file, tag))
+        case .allocate(let offset, let length): checkQueueResult(nacre_ring_allocate(ring, file, offset, length, tag))
+        case .punch(let offset, let length): checkQueueResult(nacre_ring_punch(ring, file, offset, length, tag))
+        }
+    }
+
+    /// Queues an operation on a range of the device. `operation` gets an offset in a file, and the part of the range there.
+    @inline(__always)
+    private func queue(at offset: UInt64, count: Int, tag: IOTag, _ operation: (UInt64, Range<Int>) -> FileOperation) {
+        guard offset + UInt64(count) > firstFileEnd else {
+            let (file, offset) = fileAndOffset(offset)
+            return queue(operation(offset, 0..<count), on: file, tag: tag)
+        }
+        let parts = files.parts(at: offset, count: count)
+        let tag = parts.count == 1 ? tag : splits.begin(tag, parts: parts.count)
+        for part in parts { queue(operation(part.offset, part.range), on: part.file.descriptor, tag: tag) }
+    }
+
     /// Queues a write; `durable` makes it RWF_DSYNC, so that no flush has to follow.
     public func write(_ parts: [UnsafeRawBufferPointer], at offset: UInt64, durable: Bool, tag: IOTag) {
-        let sync: Int32 = durable && !unsafeNoFlush ? 1 : 0
         if parts.count == 1 { return write(parts[0], at: offset, durable: durable, tag: tag) }
-        meter.recordStart(tag, bytes: parts.reduce(0) { $0 + $1.count }, now: Self.nowMicroseconds)
-        let (file, offset) = fileAndOffset(offset)
-        guard case .ring(let ring) = engine else {
-            return queue(.write(parts, offset: offset, durable: sync != 0), on: file, tag: tag)
-        }
-        let vector = UnsafeMutablePointer<iovec>.allocate(capacity: parts.count)
-        for (n, part) in parts.enumerated() {
-            vector[n] = iovec(iov_base: UnsafeMutableRawPointer(mutating: part.baseAddress), iov_len: part.count)
-        }
-        vectors.append(vector)
-        checkQueueResult(nacre_ring_writev(ring, file, vector, UInt32(parts.count), offset, sync, tag))
+        queueWrite(parts, at: offset, durable: durable, tag: tag)
     }
 
     /// Queues a write of one buffer.
     public func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64, durable: Bool, tag: IOTag) {
+        guard case .ring(let ring) = engine, offset + UInt64(bytes.count) <= firstFileEnd else {
+            return queueWrite([bytes], at: offset, durable: durable, tag: tag)
+        }
         meter.recordStart(tag, bytes: bytes.count, now: Self.nowMicroseconds)
-        let sync: Int32 = durable && !unsafeNoFlush ? 1 : 0
-        let (file, offset) = fileAndOffset(offset)
-        switch engine {
-        case .ring(let ring):
-            checkQueueResult(nacre_ring_write(ring, file, bytes.baseAddress, UInt32(bytes.count), offset, sync, tag))
-        case .threads: queue(.write([bytes], offset: offset, durable: sync != 0), on: file, tag: tag)
+        let (file, offset) = fileAndOffset(offset), sync: Int32 = durable && !unsafeNoFlush ? 1 : 0
+        checkQueueResult(nacre_ring_write(ring, file, bytes.baseAddress, UInt32(bytes.count), offset, sync, tag))
+    }
+
+    private func queueWrite(_ parts: [UnsafeRawBufferPointer], at offset: UInt64, durable: Bool, tag: IOTag) {
+        let count = parts.reduce(0) { $0 + $1.count }, durable = durable && !unsafeNoFlush
+        meter.recordStart(tag, bytes: count, now: Self.nowMicroseconds)
+        queue(at: offset, count: count, tag: tag) {
+            .write($1.count == count ? parts : parts.bytes(in: $1), offset: $0, durable: durable)
         }
     }
 
     /// Queues a read.
     public func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64, tag: IOTag) {
         meter.recordStart(tag, bytes: buffer.count, now: Self.nowMicroseconds)
-        let (file, offset) = fileAndOffset(offset)
-        switch engine {
-        case .ring(let ring):
-            checkQueueResult(nacre_ring_read(ring, file, buffer.baseAddress, UInt32(buffer.count), offset, tag))
-        case .threads: queue(.read(buffer, offset: offset), on: file, tag: tag)
-        }
+        queue(at: offset, count: buffer.count, tag: tag) { .read(.init(rebasing: buffer[$1]), offset: $0) }
     }
 
-    /// Queues an fdatasync of the block file. The journal needs none: its records are written durably.
+    /// Queues an fdatasync of the block files. The journal needs none: its records are written durably.
     public func flush(tag: IOTag) {
         if unsafeNoFlush {
             ready.append(IOCompletion(tag: tag, result: 0))
@@ -244,10 +279,8 @@ public final class FileDevice: BlockDevice {
             return
         }
         meter.recordStart(tag, now: Self.nowMicroseconds)
-        switch engine {
-        case .ring(let ring): checkQueueResult(nacre_ring_datasync(ring, descriptor, tag))
-        case .threads: queue(.flush, on: descriptor, tag: tag)
-        }
+        let tag = files.all.count == 1 ? tag : splits.begin(tag, parts: files.all.count)
+        for file in files.all { queue(.flush, on: file.descriptor, tag: tag) }
     }
 
     /// Queues a fallocate. One growth at a time.
@@ -260,19 +293,13 @@ public final class FileDevice: BlockDevice {
     /// Queues a fallocate.
     public func fill(at offset: UInt64, count: Int, tag: IOTag) {
         meter.recordStart(tag, now: Self.nowMicroseconds)
-        switch engine {
-        case .ring(let ring): checkQueueResult(nacre_ring_allocate(ring, descriptor, offset, UInt64(count), tag))
-        case .threads: queue(.allocate(offset: offset, length: UInt64(count)), on: descriptor, tag: tag)
-        }
+        queue(at: offset, count: count, tag: tag) { .allocate(offset: $0, length: UInt64($1.count)) }
     }
 
     /// Queues a fallocate that punches a hole.
     public func punch(at offset: UInt64, count: Int, tag: IOTag) {
         meter.recordStart(tag, now: Self.nowMicroseconds)
-        switch engine {
-        case .ring(let ring): checkQueueResult(nacre_ring_punch(ring, descriptor, offset, UInt64(count), tag))
-        case .threads: queue(.punch(offset: offset, length: UInt64(count)), on: descriptor, tag: tag)
-        }
+        queue(at: offset, count: count, tag: tag) { .punch(offset: $0, length: UInt64($1.count)) }
     }
 
     /// Starts a computation on a worker thread.
@@ -316,12 +343,13 @@ public final class FileDevice: BlockDevice {
     }
 
     private func recordCompletion(tag: IOTag, result: Int64, _ completions: inout [IOCompletion]) {
-        meter.recordCompletion(tag, now: Self.nowMicroseconds)
-        if let growth = growing, growth.tag == tag {
+        guard let whole = splits.complete(tag, result: result) else { return }
+        meter.recordCompletion(whole.tag, now: Self.nowMicroseconds)
+        if let growth = growing, growth.tag == whole.tag {
             growing = nil
-            if result >= 0 { size = growth.size }
+            if whole.result >= 0 { size = growth.size } else { growthError = Int32(-whole.result) }
         }
-        completions.append(IOCompletion(tag: tag, result: result))
+        completions.append(whole)
     }
 
     public func takeActivity() -> DeviceActivity { meter.takeActivity(now: Self.nowMicroseconds) }
@@ -339,7 +367,15 @@ public final class FileDevice: BlockDevice {
 
     /// Reads by plain system calls.
     public func readNow(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(DeviceError) {
-        let (file, offset) = fileAndOffset(offset), path = path(of: file)
+        for part in parts(at: offset, count: buffer.count) {
+            try readNow(into: .init(rebasing: buffer[part.range]), from: part.file, at: part.offset)
+        }
+    }
+
+    private func readNow(into buffer: UnsafeMutableRawBufferPointer, from source: DataFiles.File, at offset: UInt64)
+        throws(DeviceError)
+    {
+        let (file, path) = (source.descriptor, source.path)
         var done = 0
         while done < buffer.count {
             let count = pread(file, buffer.baseAddress! + done, buffer.count - done, off_t(offset) + off_t(done))
@@ -354,13 +390,16 @@ public final class FileDevice: BlockDevice {
 
     /// Writes by plain system calls, extending the file if necessary.
     public func writeNow(_ buffer: UnsafeRawBufferPointer, at offset: UInt64) throws(DeviceError) {
-        let (file, start) = fileAndOffset(offset), path = path(of: file)
-        var done = 0
-        while done < buffer.count {
-            let count = pwrite(file, buffer.baseAddress! + done, buffer.count - done, off_t(start) + off_t(done))
-            if count < 0 && errno == EINTR { continue }
-            guard count > 0 else { throw .fromErrno("cannot write \(path) at \(offset)") }
-            done += count
+        for part in parts(at: offset, count: buffer.count) {
+            var done = 0
+            while done < part.range.count {
+                let source = buffer.baseAddress! + part.range.lowerBound + done
+                let count = pwrite(
+                    part.file.descriptor, source, part.range.count - done, off_t(part.offset) + off_t(done))
+                if count < 0 && errno == EINTR { continue }
+                guard count > 0 else { throw .fromErrno("cannot write \(part.file.path) at \(part.offset)") }
+                done += count
+            }
         }
         size = max(size, offset + UInt64(buffer.count))
     }
@@ -368,11 +407,9 @@ public final class FileDevice: BlockDevice {
     /// Writes with many operations in flight. Uses a temporary device, because this one may belong to another thread.
     public func writeNow(_ writes: [PositionedWrite]) throws(DeviceError) {
         guard !writes.isEmpty else { return }
-        // Uses the same open file, which has the lock, so that the next process waits for these writes too.
-        let same = fcntl(descriptor, F_DUPFD_CLOEXEC, 0)
-        guard same >= 0 else { throw .fromErrno("cannot use \(path)") }
+        // Uses the same open files, which have the locks, so that the next process waits for these writes too.
         let other = try FileDevice(
-            opened: same, path: path, journal: journal, unsafeNoFlush: unsafeNoFlush, withoutRing: fallbackReason != nil
+            files: files, journal: journal, unsafeNoFlush: unsafeNoFlush, withoutRing: fallbackReason != nil
         )
         var next = 0, inFlight = 0
         var completions: [IOCompletion] = []
@@ -411,21 +448,25 @@ public final class FileDevice: BlockDevice {
     public func growNow(to size: UInt64) throws(DeviceError) {
         guard size > self.size else { return }
         guard growing == nil else { return try awaitGrowth() }
-        try space.allocate(at: self.size, count: Int(size - self.size))
+        try fillNow(at: self.size, count: Int(size - self.size))
         self.size = size
         try flushNow()
     }
 
     /// Punches a hole by a plain system call.
     public func punchNow(at offset: UInt64, count: Int) throws(DeviceError) {
-        guard nacre_punch_hole(descriptor, offset, UInt64(count)) == 0 else {
-            throw .fromErrno("cannot punch a hole into \(path) at \(offset)")
+        for part in files.parts(at: offset, count: count)
+        where nacre_punch_hole(part.file.descriptor, part.offset, UInt64(part.range.count)) != 0 {
+            throw .fromErrno("cannot punch a hole into \(part.file.path) at \(part.offset)")
         }
     }
 
     /// Allocates by a plain system call.
     public func fillNow(at offset: UInt64, count: Int) throws(DeviceError) {
-        try space.allocate(at: offset, count: count)
+        for part in files.parts(at: offset, count: count) {
+            try FileSpace(descriptor: part.file.descriptor, path: part.file.path).allocate(
+                at: part.offset, count: part.range.count)
+        }
     }
 
     /// Waits until something is complete.
@@ -449,7 +490,7 @@ public final class FileDevice: BlockDevice {
             ready.append(contentsOf: taken)
         }
         signalEventDescriptor()
-        guard size > before else { throw DeviceError(code: ENOSPC, "cannot grow \(path)") }
+        guard size > before else { throw DeviceError(code: growthError, "cannot grow \(path)") }
     }
 }
 

@@ -102,6 +102,12 @@ extension ObjectStore {
         ownCounters.idleCheckpoints += 1
     }
 
+    /// Frees the space of the keys that the rewriter has replaced.
+    func compactKeys() {
+        keys.compactAtNextFlush()
+        requestCheckpoint()
+    }
+
     /// Writes a superblock outside a checkpoint: to store a new format version, or a requested commit point that no
     /// record has carried.
     private func writeSuperblockIfDue() {

@@ -16,7 +16,7 @@ struct JournalPosition: Hashable {
 /// | offset | bytes | what |
 /// |---|---|---|
 /// | 0 | 8 | `NACREOSD` |
-/// | 8 | 4 | format version: 7, 6 or 5; 4, and 2 without deferred length, are read |
+/// | 8 | 4 | format version: 8, 7, 6 or 5; 4, and 2 without deferred length, are read |
 /// | 12 | 4 | OSD number |
 /// | 16 | 16 | cluster |
 /// | 32 | 16 | store |
@@ -36,11 +36,13 @@ struct JournalPosition: Hashable {
 package struct Superblock: Equatable {
     /// The format versions that are written, and the older ones that are read. Version 1 had neither clones nor the
     /// metadata store's binding. Version 3, never released, had blocks in free units. Version 4 had no parts of units.
-    /// Version 5 has neither layers nor a stored map of units. Version 6 has no packed records.
-    static let newestVersion: UInt32 = 7
+    /// Version 5 has neither layers nor a stored map of units. Version 6 has no packed records. Version 7 has no counts
+    /// of space, no shared records, and one block file.
+    static let newestVersion: UInt32 = 8
+    static let packedVersion: UInt32 = 7
     static let layeredVersion: UInt32 = 6
     static let previousVersion: UInt32 = 5
-    private static let readVersions = [2, 4, previousVersion, layeredVersion, newestVersion]
+    private static let readVersions = [2, 4, previousVersion, layeredVersion, packedVersion, newestVersion]
     private static let magic: UInt64 = 0x44534f_455243414e
 
     var version: UInt32

@@ -30,6 +30,12 @@ final class CachedObject {
     var changedUnits: [Int] = []
     var touched = false
     private var correctionChange = 0
+    /// Except for the object's record and its extents.
+    var countChange = SpaceCount()
+    /// True if a changed unit may be worth packing.
+    var hasSparseChange = false
+    /// The size of the record and its key before the transaction; 0 if there was none.
+    private var storedRecordBytes = 0
 
     // The state of `ObjectCache`.
     /// The `weight` that is counted towards the limit of the cache.
@@ -50,6 +56,7 @@ final class CachedObject {
     /// Sets the record as read from the metadata store; nil if there is none.
     func setLoaded(_ stored: ObjectRecord?) {
         (record, isLoaded) = (stored, true)
+        storedRecordBytes = recordBytes
         // No unit is beyond the object's end.
         storedUnitsEnd = Self.unitIndices(offset: 0, length: stored?.size ?? 0).upperBound
         unloaded = storedUnitsEnd
@@ -57,6 +64,7 @@ final class CachedObject {
 
     /// Replaces the record and drops all units, when the object is removed or created empty.
     func replace(with new: ObjectRecord?) {
+        countChange.add(contentCount, times: -1)
         if packedWeight > 0 { for index in 0..<unitCount { recordCorrection(of: nil, at: index) } }
         (record, units, positions, storedUnitsEnd, unloaded, packedWeight) = (new, [], [], 0, 0, 0)
     }
@@ -137,9 +145,41 @@ final class CachedObject {
         precondition(unloaded == 0 || hasLoaded(index), "unit \(index) of \(id) is not loaded")
         guard position(of: index) != nil || unit != nil else { return }
         if packedWeight > 0 || unit?.isPacked == true { recordCorrection(of: unit, at: index) }
+        countChange(to: unit, at: index)
         put(unit, at: index)
         if changedUnits.last != index { changedUnits.append(index) }
     }
+
+    /// A changed unit no longer uses a shared record.
+    private func countChange(to new: UnitRecord?, at index: Int) {
+        let old = unit(index)
+        if new?.isDense == false { hasSparseChange = true }
+        if let slot = record?.slot(ofUnit: index) {
+            record?.leave(slot)
+            recordChanged = true
+        } else {
+            countChange.metadata -= Int64(old?.storedBytes ?? 0)
+        }
+        countChange.metadata += Int64(new?.storedBytes ?? 0)
+        guard old?.present != new?.present, let record, !record.hasLayout else { return }
+        let inherited = record.inheritedBlocks(of: id)
+        countChange.data +=
+            inherited.ownBytes(of: new?.present ?? 0, inUnit: index, size: record.size)
+            - inherited.ownBytes(of: old?.present ?? 0, inUnit: index, size: record.size)
+    }
+
+    /// What the transaction has changed in the count, except for extents. Call this when it ends.
+    func takeCountChange() -> SpaceCount {
+        var change = exchange(&countChange, with: SpaceCount())
+        let bytes = recordBytes
+        change.objects += Int64(bytes.signum() - storedRecordBytes.signum())
+        change.metadata += Int64(bytes - storedRecordBytes)
+        storedRecordBytes = bytes
+        return change
+    }
+
+    /// The size of the record and its key; 0 if there is none.
+    var recordBytes: Int { record.map { key.count + $0.encodedBytes } ?? 0 }
 
     /// How the sum of `UnitRecord.plainCorrection` has changed since the last call.
     func takeCorrectionChange() -> Int { exchange(&correctionChange, with: 0) }

@@ -6,13 +6,15 @@ import Wire
 ///
 /// The key `V` has the number of pages that are stored (u32), or `complete`.
 ///
-/// The step from format 6 to 7 changes only the superblocks. A store takes it when it is first asked to compress.
+/// The steps to formats 7 and 8 change only the superblocks. A store takes the first when it is asked to compress, and both
+/// when it is asked to count its space.
 package struct FormatConversion {
     private static let complete = UInt32.max
 
     /// The format version that both superblocks have reached.
     private(set) var version = Superblock.previousVersion
-    var wantsFormat7 = false
+    /// The version to take once format 6 is complete.
+    var wantedVersion = Superblock.layeredVersion
     private(set) var storedPages: UInt32 = 0
     /// Whether the store's owner allows the conversion to proceed.
     var isAllowed = false
@@ -22,7 +24,7 @@ package struct FormatConversion {
     /// A store in format 5.
     package init() {}
 
-    /// A store in format 6 or 7 with this value of the key `V`.
+    /// A store in format 6 or later with this value of the key `V`.
     package init(version: UInt32, stored: Bytes?) throws(WireError) {
         self.version = version
         guard let stored else { return }
@@ -36,13 +38,17 @@ package struct FormatConversion {
 
     package var isComplete: Bool { storedPages == Self.complete }
 
+    /// Whether the store may use this format. A crash can undo the end of the conversion after the version was written.
+    @inline(__always)
+    func hasReached(_ format: UInt32) -> Bool { version >= format && isComplete }
+
     /// True if the stored unit map covers the extent. Otherwise only shared extents have a stored reference count.
     @inline(__always)
     package func isMapped(_ extent: UnitExtent) -> Bool { MapPage.number(of: extent) < storedPages }
 
     /// True while the superblocks still need the new version written.
     var isVersionWriteDue: Bool {
-        hasNewVersion ? wantsFormat7 && isComplete && version < Superblock.newestVersion : isAllowed
+        hasNewVersion ? isComplete && version < wantedVersion : isAllowed
     }
 
     mutating func markWritten(version: UInt32) { self.version = version }

@@ -51,7 +51,10 @@ struct KeyGeneration {
     mutating func newestChange(ofRecord key: Bytes) -> KeyChange? {
         for batch in logged.batches[hashedBatches...] {
             batch.forEach { key, value in
-                if key.first == StoreKeys.objectTag || key.first == StoreKeys.unitTag { records.put(key, value) }
+                switch key.first {
+                case StoreKeys.objectTag, StoreKeys.unitTag, StoreKeys.sharedRecordTag: records.put(key, value)
+                default: break
+                }
             } removingRange: { _, _ in
             }
         }

@@ -131,17 +131,55 @@ final class MetadataView<Keys: KeyValueStore> {
     func forEach(_ tag: UInt8, removedSingly: Bool = false, _ body: (Bytes, Bytes) throws(WireError) -> Void)
         throws(StoreError)
     {
-        var failure: WireError?
         let first = Bytes([tag])
-        try scan(from: first, to: StoreKeys.end(ofPrefix: first), removedSingly: removedSingly) { key, value in
+        try forEach(from: first, to: StoreKeys.end(ofPrefix: first), removedSingly: removedSingly) {
+            key, value throws(WireError) in
+            try body(key, value)
+            return true
+        }
+    }
+
+    /// Like `scan`, for a body that decodes.
+    func forEach(
+        from lower: Bytes, to upper: Bytes, removedSingly: Bool = false,
+        _ body: (Bytes, Bytes) throws(WireError) -> Bool
+    ) throws(StoreError) {
+        var failure: WireError?
+        try scan(from: lower, to: upper, removedSingly: removedSingly) { key, value in
             do throws(WireError) {
-                try body(key, value)
+                return try body(key, value)
             } catch {
                 failure = error
+                return false
             }
-            return failure == nil
         }
         if let failure { throw StoreError(.failed, "metadata store: \(failure)") }
+    }
+
+    /// Passes every unit of every object to `body`, with the object's number and the unit's index.
+    func forEachUnit(_ body: (UnitRecord, UInt64, Int) throws(WireError) -> Void) throws(StoreError) {
+        try forEach(StoreKeys.unitTag) { key, value throws(WireError) in
+            try body(UnitRecord(value), StoreKeys.objectNumber(key), StoreKeys.unitIndex(key))
+        }
+        guard try value(StoreKeys.counted) != nil else { return }
+        try forEach(StoreKeys.objectTag) { key, stored throws(WireError) in
+            let record = try ObjectRecord(stored)
+            for slot in record.usedSlots {
+                let shared = try? value(StoreKeys.sharedRecord(key, slot))
+                try body(UnitRecord(shared: shared, in: slot, for: record.number), record.number, slot.index)
+            }
+        }
+    }
+
+    /// The bytes of the keys in a range and of their values, with `overhead` for each. Counting stops after `limit`.
+    func bytes(from lower: Bytes, to upper: Bytes, overhead: Int = 0, limit: Int = .max) throws(StoreError) -> Int64 {
+        var bytes = 0
+        guard lower < upper else { return 0 }
+        try scan(from: lower, to: upper) { key, value in
+            bytes += key.count + value.count + overhead
+            return bytes <= limit
+        }
+        return Int64(bytes)
     }
 
     /// Whether the metadata store has many keys in the range, ignoring pending changes. If so, the pending changes need

@@ -79,7 +79,7 @@ struct ObjectCache {
         for object in changed {
             if object.weight != object.countedWeight { updateUnitCount(of: object) }
             object.changedUnits.removeAll(keepingCapacity: true)
-            object.recordChanged = false
+            (object.recordChanged, object.hasSparseChange) = (false, false)
             object.touched = false
         }
         changed.removeAll(keepingCapacity: true)

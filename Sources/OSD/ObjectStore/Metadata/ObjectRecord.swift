@@ -5,11 +5,12 @@ import Wire
 ///
 /// | bytes | what |
 /// |---|---|
-/// | 1 | version of this record, 1 |
+/// | 1 | version of this record: 1, or since format 8, 2 if it has slots |
 /// | 1 | bit 0: there may be omap keys |
 /// | 8 | object number, which is in the keys of its units and omap; never used twice |
 /// | 8 | size |
 /// | 4 | number of attributes, then name and value of each |
+/// | 4 + 2n | version 2: for each unit, the number of its `RecordSlot`; 0 for a hole, and for a record under its own key |
 package struct ObjectRecord: Equatable {
     struct Attribute: Equatable {
         var name: Name
@@ -20,10 +21,12 @@ package struct ObjectRecord: Equatable {
     package var size: UInt64 = 0
     package var mayHaveOmap = false
     var attributes: [Attribute] = []
+    /// The numbers of the slots, by unit. The last one is not 0.
+    private var slots: [UInt16] = []
 
     init(number: UInt64) { self.number = number }
 
-    func attribute(_ name: Name) -> Bytes? { attributes.first { $0.name == name }?.value }
+    package func attribute(_ name: Name) -> Bytes? { attributes.first { $0.name == name }?.value }
 
     mutating func set(_ name: Name, _ value: Bytes) {
         for index in attributes.indices where attributes[index].name == name {
@@ -33,8 +36,36 @@ package struct ObjectRecord: Equatable {
         attributes.append(Attribute(name: name, value: value.compacted()))
     }
 
+    // MARK: Shared records
+
+    package var hasSlots: Bool { !slots.isEmpty }
+
+    /// The shared record of a unit, if the object uses one.
+    func slot(ofUnit index: Int) -> RecordSlot? {
+        index < slots.count && slots[index] != 0 ? RecordSlot(index: index, number: slots[index]) : nil
+    }
+
+    package var usedSlots: [RecordSlot] { slots.indices.compactMap(slot(ofUnit:)) }
+
+    mutating func use(_ slot: RecordSlot) {
+        slots += repeatElement(0, count: max(0, slot.index + 1 - slots.count))
+        slots[slot.index] = slot.number
+    }
+
+    mutating func leave(_ slot: RecordSlot) {
+        slots[slot.index] = 0
+        while slots.last == 0 { slots.removeLast() }
+    }
+
+    // MARK: Encoding
+
+    /// The size of the encoding.
+    var encodedBytes: Int {
+        attributes.reduce(hasSlots ? 26 + 2 * slots.count : 22) { $0 + 8 + $1.name.utf8.count + $1.value.count }
+    }
+
     func encode(into writer: inout ByteWriter) {
-        writer.writeU8(1)
+        writer.writeU8(hasSlots ? 2 : 1)
         writer.writeU8(mayHaveOmap ? 1 : 0)
         writer.writeU64(number)
         writer.writeU64(size)
@@ -42,6 +73,7 @@ package struct ObjectRecord: Equatable {
             writer.writeName(attribute.name)
             writer.writeBytes(attribute.value)
         }
+        if hasSlots { writer.writeArray(slots) { $0.writeU16($1) } }
     }
 
     /// Decodes only the object's size.
@@ -54,7 +86,7 @@ package struct ObjectRecord: Equatable {
     package init(_ bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
         let version = try reader.readU8()
-        guard version == 1 else { throw WireError("object record of version \(version)") }
+        guard version == 1 || version == 2 else { throw WireError("object record of version \(version)") }
         mayHaveOmap = try reader.readU8() & 1 != 0
         number = try reader.readU64()
         size = try reader.readU64()
@@ -62,6 +94,20 @@ package struct ObjectRecord: Equatable {
             let name = try r.readName(atMost: StorageLimits.attributeName)
             return Attribute(name: name, value: try r.readBytes(atMost: StorageLimits.attributeValue))
         }
+        if version == 2 {
+            slots = try reader.readArray(atMost: CachedObject.allUnits.count) { r throws(WireError) in try r.readU16() }
+        }
         try reader.expectEnd()
     }
+}
+
+/// Identifies a record that several versions of an object share.
+package struct RecordSlot: Hashable {
+    /// The index of the unit.
+    package let index: Int
+    /// Tells the shared records of the unit apart. It is never 0.
+    let number: UInt16
+
+    /// The object number with which the checksums of shared records are seeded. No object has it.
+    package static let seed: UInt64 = 0
 }

@@ -35,14 +35,7 @@ extension ObjectStore {
     /// object logs this much, and 120 bytes more for every 64 KiB of data. Callers keep clones below
     /// `StoreLimits.largestTransaction`.
     public func omapSize(_ object: ObjectID, limit: Int) throws(StoreError) -> Int {
-        guard let record = try workingSet.loadObject(object).record, record.mayHaveOmap else { return 0 }
-        let prefix = StoreKeys.omap(record.number, .empty)
-        var size = 0
-        try metadata.scan(from: prefix, to: StoreKeys.end(ofPrefix: prefix)) { key, value in
-            size += key.count + value.count + StoreLimits.keyOverhead
-            return size <= limit
-        }
-        return size
+        try bounds.omapBytes(of: object, limit: limit)
     }
 
     /// One value of the object's omap.

@@ -7,7 +7,10 @@ import Wire
 /// |---|---|
 /// | `O` pool, reversed hash, escaped name, snapshot | `ObjectRecord` |
 /// | `U` object number, index of the unit (u32) | `UnitRecord` |
+/// | `X` as `O` without the snapshot, index of the unit (u16), slot (u16) | format 8: a `UnitRecord` that clones share; see `RecordSharer` |
 /// | `M` object number, key | omap value |
+/// | `Q` pool (u64), first bits of the reversed hash (u16) | format 8: `SpaceCount`; see `SpaceLedger` |
+/// | `K` | format 8: the `O` key up to which objects are counted; nothing once all are |
 /// | `A` number of a page (u32) | format 6: `MapPage` |
 /// | `B` unit number (u32) | format 7: its loose blocks; see `MapPage` |
 /// | `Y` | format 7: nothing; see `MapBacklog` |
@@ -19,7 +22,7 @@ import Wire
 /// | `L` number of a journal segment (u64) | its blocks that are not at their final location: `DeferredBlocks` |
 /// | `D` number of a block in the file (u64) | nothing: its newest content is lost |
 /// | `C` number of a block in the file (u64) | nothing: the file was truncated there |
-/// | `P` pool | format 7: the algorithm (u8) and ratio (u32) for which all objects were listed, or nothing; see `RewriteQueue` |
+/// | `P` pool | format 7: what all objects were listed for, or nothing; see `RewriteGoal` |
 /// | `W` as `O`, for a head | format 7: nothing: the rewriter has to examine the object |
 /// | `T` as `O`, for a head | format 7: fingerprints (u64) of data that did not compress; see `RewriteJob` |
 /// | `S` | `Binding`: the store that these keys belong to |
@@ -31,6 +34,10 @@ import Wire
 package enum StoreKeys {
     package static let objectTag = UInt8(ascii: "O")
     package static let unitTag = UInt8(ascii: "U")
+    package static let sharedRecordTag = UInt8(ascii: "X")
+    package static let countTag = UInt8(ascii: "Q")
+    package static let countedTag = UInt8(ascii: "K")
+    static let counted = Bytes([countedTag])
     package static let omapTag = UInt8(ascii: "M")
     package static let referencesTag = UInt8(ascii: "R")
     package static let pgTag = UInt8(ascii: "G")
@@ -57,7 +64,7 @@ package enum StoreKeys {
     package static let tags = [
         bindingTag, epochTag, holeTag, segmentTag, lostTag, truncationTag, objectTag, unitTag, omapTag, referencesTag,
         pgTag, pageTag, coalescingTag, conversionTag, looseTag, totalsTag, staleMapTag,
-        policyTag, rewriteTag, rejectionsTag,
+        policyTag, rewriteTag, rejectionsTag, sharedRecordTag, countTag, countedTag,
     ]
 
     private static func makeKey(_ tag: UInt8, _ capacity: Int, _ body: (inout ByteWriter) -> Void) -> Bytes {
@@ -72,7 +79,7 @@ package enum StoreKeys {
         writer.writeU64((UInt64(bitPattern: pool.rawValue) ^ (1 << 63)).byteSwapped)
     }
 
-    static func object(_ id: ObjectID) -> Bytes {
+    package static func object(_ id: ObjectID) -> Bytes {
         makeKey(objectTag, 32 + id.name.bytes.count) { writer in
             write(id.pool, into: &writer)
             writer.writeU32(id.reversedHash.byteSwapped)
@@ -156,10 +163,34 @@ package enum StoreKeys {
     }
 
     /// The object number in a key built by `unit`.
-    static func objectNumber(_ key: Bytes) throws(WireError) -> UInt64 {
+    package static func objectNumber(_ key: Bytes) throws(WireError) -> UInt64 {
         var reader = ByteReader(key)
         _ = try reader.readU8()
         return try reader.readU64().byteSwapped
+    }
+
+    /// The bytes of a key built by `unit`.
+    static let unitKeyLength = 13
+
+    /// What the keys of an object's shared records begin with, given the key of any of its versions.
+    static func sharedRecords(_ version: Bytes) -> Bytes {
+        retagged(version[0..<version.count - 8], as: sharedRecordTag)
+    }
+
+    package static func sharedRecord(_ version: Bytes, _ slot: RecordSlot) -> Bytes {
+        makeKey(sharedRecordTag, version.count) { writer in
+            writer.writeRaw(version[1..<version.count - 8])
+            writer.writeU16(UInt16(slot.index).byteSwapped)
+            writer.writeU16(slot.number.byteSwapped)
+        }
+    }
+
+    /// Decodes a key built by `sharedRecord`.
+    package static func decodeSharedRecord(_ key: Bytes) throws(WireError) -> (head: ObjectID, slot: RecordSlot) {
+        let end = max(0, key.count - 4)
+        var reader = ByteReader(key[end..<key.count])
+        let slot = RecordSlot(index: Int(try reader.readU16().byteSwapped), number: try reader.readU16().byteSwapped)
+        return (try objectID(Bytes(joining: [key[0..<end], Bytes(repeating: 0, count: 8)])).head, slot)
     }
 
     static func referenceCount(_ extent: UnitExtent) -> Bytes {

@@ -6,7 +6,7 @@ import Wire
 /// units that the object shares with its older versions. Each block is in exactly one of these extents, at its own
 /// offset.
 ///
-/// Since format 7, a layer may be any `Piece`. A record with a compressed piece or a loose block is *packed*: it has
+/// Since format 7, a layer may be any `Piece`. A record with a compressed piece or loose blocks is *packed*: it has
 /// only layers, and no extent of its own.
 ///
 /// | bytes | what |
@@ -84,6 +84,10 @@ package struct UnitRecord: Equatable {
     @inline(__always)
     var packedWeight: Int { isPacked ? 3 + layers.count / 2 : 0 }
 
+    /// True if the unit is one extent that packing would hardly shrink.
+    @inline(__always)
+    var isDense: Bool { layers.isEmpty && !RewriteLimits.isSparse(present.nonzeroBitCount, in: Int(extent.count)) }
+
     private var ownBlocks: UInt16 { layers.reduce(present) { $0 & ~$1.blocks } }
 
     /// The mask of the blocks that are stored in a piece.
@@ -114,12 +118,16 @@ package struct UnitRecord: Equatable {
         extent = UnitExtent(unit: unit)
     }
 
+    /// Turns the own extent into a layer. Writes then take loose blocks where they need new space.
+    mutating func makePacked() {
+        guard !isPacked else { return }
+        layers.append(Layer(piece: .extent(extent), blocks: ownBlocks))
+        extent = .absent
+    }
+
     /// Records that the blocks are in this piece, which makes the record packed. Their checksums do not change.
     mutating func place(_ blocks: UInt16, in piece: Piece) {
-        if !isPacked {
-            layers.append(Layer(piece: .extent(extent), blocks: ownBlocks))
-            extent = .absent
-        }
+        makePacked()
         present |= blocks
         for index in layers.indices { layers[index].blocks &= ~blocks }
         if let index = layers.firstIndex(where: { $0.piece == piece }) {
@@ -154,6 +162,13 @@ package struct UnitRecord: Equatable {
 
     // MARK: Encoding
 
+    /// What the record counts as metadata: its key, and its encoding.
+    package var storedBytes: Int {
+        let fixed = StoreKeys.unitKeyLength + 6 + 4 * present.nonzeroBitCount
+        guard isPacked else { return fixed + 6 * layers.count + (extent.isPart || !layers.isEmpty ? 1 : 0) }
+        return layers.reduce(fixed) { $0 + 2 + $1.piece.encodedBytes(holding: $1.blocks) }
+    }
+
     func encode(into writer: inout ByteWriter) {
         writer.writeU32(extent.unit)
         writer.writeU16(present)
@@ -178,7 +193,7 @@ package struct UnitRecord: Equatable {
     private func writePieces(into writer: inout ByteWriter) {
         for layer in layers {
             writer.writeU16(layer.blocks)
-            layer.piece.encode(into: &writer)
+            layer.piece.encode(holding: layer.blocks, into: &writer)
         }
     }
 
@@ -233,9 +248,28 @@ package struct UnitRecord: Equatable {
         return UInt32(truncatingIfNeeded: mixed >> 32)
     }
 
+    /// The same record for another object or position. A block that fails verification in one also fails in the other.
+    package func reseeded(from owner: UInt64, _ index: Int, to other: UInt64, _ otherIndex: Int) -> UnitRecord {
+        var record = self
+        for block in BlockMask.indices(present) {
+            record.checksums[block] ^=
+                Self.seed(object: owner, block: Self.blockNumber(index, block))
+                ^ Self.seed(object: other, block: Self.blockNumber(otherIndex, block))
+        }
+        return record
+    }
+
     /// The number within its object of a block of the unit at `index`.
     @inline(__always)
     static func blockNumber(_ index: Int, _ block: Int) -> UInt64 {
         UInt64(index) * UInt64(StoreLimits.blocksPerUnit) + UInt64(block)
+    }
+}
+
+extension UnitRecord {
+    /// Decodes a shared record for the object with this number.
+    package init(shared bytes: Bytes?, in slot: RecordSlot, for object: UInt64) throws(WireError) {
+        guard let bytes else { throw WireError("the shared record of unit \(slot.index) cannot be read") }
+        self = try UnitRecord(bytes).reseeded(from: RecordSlot.seed, slot.index, to: object, slot.index)
     }
 }

@@ -73,8 +73,8 @@ package struct CompressedTotals {
 extension Piece {
     fileprivate var pool: PoolID? { if case .loose(_, _, let pool) = self { pool } else { compressed?.pool } }
 
-    /// The blocks that a compressed piece or a loose block holds; 0 for an extent.
-    fileprivate var plainBlocks: Int { if case .extent = self { 0 } else { capacity.nonzeroBitCount } }
+    /// The blocks that a piece holds, if it is counted.
+    fileprivate var plainBlocks: Int { pool == nil ? 0 : capacity.nonzeroBitCount }
 }
 
 extension UnitRecord {

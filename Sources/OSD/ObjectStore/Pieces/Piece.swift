@@ -5,16 +5,18 @@ import Wire
 ///
 /// | bytes | what |
 /// |---|---|
-/// | 1 | the kind: 0 for a whole unit, 1 for a small object's part, 3 for a compressed piece, 4 for a loose block; 2 for one without a pool is only read |
+/// | 1 | the kind: 0 for a whole unit, 1 for a small object's part, 3 for a compressed piece, 4 for a loose block; 2 for one without a pool is only read. Format 8: 5 and 6 for loose blocks outside of compression |
 /// | 4 | kind 0: the unit's number |
-/// | 5 | kinds 1, 2 and 4: the unit's number, and the part as in `UnitRecord` |
+/// | 5 | kinds 1, 2 and 4 to 6: the unit's number, and the part as in `UnitRecord` |
 /// | 8 | kind 4: the pool for which the block is counted |
+/// | 2 | kind 6: the blocks that it holds. In kind 5, these are the record's |
 /// | … | kind 3: see `CompressedPiece` |
 package enum Piece: Hashable {
     /// Each block is at its own offset.
     case extent(UnitExtent)
-    /// A part of one block, which holds this block of the unit.
-    case loose(UnitExtent, block: UInt8, pool: PoolID)
+    /// A part that holds these blocks of the unit, without gaps. With a pool, it is one block, and counts in that pool's
+    /// `CompressedTotals`.
+    case loose(UnitExtent, blocks: UInt16, pool: PoolID?)
     case compressed(CompressedPiece)
 
     package var compressed: CompressedPiece? { if case .compressed(let piece) = self { piece } else { nil } }
@@ -36,7 +38,7 @@ package enum Piece: Hashable {
     var capacity: UInt16 {
         switch self {
         case .extent(let extent): extent.blocks >> UInt16(extent.first)
-        case .loose(_, let block, _): 1 << UInt16(block)
+        case .loose(_, let blocks, _): blocks
         case .compressed(let piece): piece.layout.blocks
         }
     }
@@ -46,7 +48,16 @@ package enum Piece: Hashable {
         for part in compressed.parts { try body(part) }
     }
 
-    func encode(into writer: inout ByteWriter) {
+    /// The size of the encoding; for a compressed piece, its usual size.
+    func encodedBytes(holding blocks: UInt16) -> Int {
+        switch self {
+        case .extent(let extent): extent.isPart ? 6 : 5
+        case .loose(_, let all, let pool): pool != nil ? 14 : all == blocks ? 6 : 8
+        case .compressed(let piece): 36 + 5 * piece.parts.count
+        }
+    }
+
+    func encode(holding blocks: UInt16, into writer: inout ByteWriter) {
         switch self {
         case .extent(let extent) where !extent.isPart:
             writer.writeU8(0)
@@ -54,7 +65,11 @@ package enum Piece: Hashable {
         case .extent(let part):
             writer.writeU8(1)
             part.encodePart(into: &writer)
-        case .loose(let part, _, let pool):
+        case .loose(let part, let all, nil):
+            writer.writeU8(all == blocks ? 5 : 6)
+            part.encodePart(into: &writer)
+            if all != blocks { writer.writeU16(all) }
+        case .loose(let part, _, let pool?):
             writer.writeU8(4)
             part.encodePart(into: &writer)
             writer.writeI64(pool.rawValue)
@@ -66,16 +81,17 @@ package enum Piece: Hashable {
 
     /// Decodes the piece in which a record has `blocks`.
     init(from reader: inout ByteReader, holding blocks: UInt16) throws(WireError) {
-        let block = UInt8(blocks.trailingZeroBitCount)
         switch try reader.readU8() {
         case 0: self = .extent(UnitExtent(unit: try reader.readU32()))
         case 1: self = .extent(try UnitExtent(partFrom: &reader))
-        case 2: self = .loose(try UnitExtent(partFrom: &reader), block: block, pool: PoolID(-1))
+        case 2: self = .loose(try UnitExtent(partFrom: &reader), blocks: blocks, pool: PoolID(-1))
         case 3: self = .compressed(try CompressedPiece(from: &reader))
-        case 4: self = .loose(try UnitExtent(partFrom: &reader), block: block, pool: PoolID(try reader.readI64()))
+        case 4: self = .loose(try UnitExtent(partFrom: &reader), blocks: blocks, pool: PoolID(try reader.readI64()))
+        case 5: self = .loose(try UnitExtent(partFrom: &reader), blocks: blocks, pool: nil)
+        case 6: self = .loose(try UnitExtent(partFrom: &reader), blocks: try reader.readU16(), pool: nil)
         case let kind: throw WireError("a piece of kind \(kind)")
         }
-        guard blocks != 0, blocks & ~capacity == 0 else {
+        guard blocks != 0, blocks & ~capacity == 0, compressed != nil || capacity.nonzeroBitCount == storedBlocks else {
             throw WireError("the piece at \(firstExtent) cannot hold its blocks")
         }
     }

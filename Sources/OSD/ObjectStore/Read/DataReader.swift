@@ -32,6 +32,7 @@ final class DataReader<Device: BlockDevice> {
     private lazy var frameBuffer = BlockBuffer(count: FrameLayout.blocksPerFrame * StoreLimits.blockSize)
     private var corruptBlocks: UInt64 = 0
     private var cachedBlocks: UInt64 = 0
+    private var readBytes: UInt64 = 0
 
     init(
         device: Device, geometry: StoreGeometry, buffers: BufferPool, cache: BlockCache?, recent: RecentBlocks,
@@ -45,6 +46,7 @@ final class DataReader<Device: BlockDevice> {
     func addCounters(to counters: inout StoreCounters) {
         counters.corruptBlocks += corruptBlocks
         counters.cachedBlocks += cachedBlocks
+        counters.readBytes += readBytes
     }
 
     var isIdle: Bool { reads.isEmpty }
@@ -80,7 +82,10 @@ final class DataReader<Device: BlockDevice> {
     /// read.
     ///
     /// The object's units in the range must be loaded. Returns true if the caller should submit the device's queue now.
-    func start(_ read: ReadOperation, of object: CachedObject, second: Int, _ completions: inout [Completion])
+    func start(
+        _ read: ReadOperation, of object: CachedObject, after verified: CachedObject?, second: Int,
+        _ completions: inout [Completion]
+    )
         throws(StoreError) -> Bool
     {
         try checkForHungBlocks(read, object)
@@ -104,21 +109,28 @@ final class DataReader<Device: BlockDevice> {
         }
         // Copying a record is costly, so its blocks share one copy.
         var unit = UnitRecord(extent: .absent)
+        var skipped: UInt16 = 0
         for index in 0..<count {
             let block = first + UInt64(index)
             let within = Int(block) % StoreLimits.blocksPerUnit
             if index == 0 || within == 0 {
                 unit = object.unit(Int(block) / StoreLimits.blocksPerUnit) ?? UnitRecord(extent: .absent)
+                skipped =
+                    verified?.equalBlocks(inUnit: Int(block) / StoreLimits.blocksPerUnit, as: unit, of: number) ?? 0
             }
             guard unit.has(within) else {
                 issue()
-                _ = buffer.block(index).initializeMemory(as: UInt8.self, repeating: 0)
+                if !read.isVerification { _ = buffer.block(index).initializeMemory(as: UInt8.self, repeating: 0) }
                 if !read.isCached { read.checksums.append(checksumOfHole) }
                 continue
             }
             let address = geometry.finalBlock(of: within, in: unit)
             let plain = unit.checksums[within] ^ UnitRecord.seed(object: number, block: block)
             if !read.isCached { read.checksums.append(plain) }
+            if skipped & (1 << UInt16(within)) != 0 {
+                issue()
+                continue
+            }
             let piece = unit.compressedPiece(of: within)
             if piece == nil, let content = recent.newestContent(address) {
                 buffer.block(index).copyMemory(from: UnsafeRawBufferPointer(content.bytes))
@@ -195,6 +207,7 @@ final class DataReader<Device: BlockDevice> {
     {
         read.outstanding += 1
         readsQueued += 1
+        readBytes += UInt64(target.count)
         device.read(into: target, at: address * UInt64(StoreLimits.blockSize), tag: IOTag(.read, nextRead))
     }
 
@@ -249,6 +262,12 @@ final class DataReader<Device: BlockDevice> {
 
     private func verifyAndDeliver(_ read: ReadOperation, _ completions: inout [Completion]) {
         guard let buffer = read.buffer else { preconditionFailure("read of \(read.object) has no buffer") }
+        guard !read.isVerification else {
+            let checksums = Bytes.encoding(capacity: 4 * read.checksums.count) {
+                for sum in read.checksums { $0.writeU32(sum) }
+            }
+            return completions.append(.read(read.token, .success(checksums)))
+        }
         let skip = Int(read.offset) % StoreLimits.blockSize
         let range = skip..<skip + Int(read.end - read.offset)
         let isWhole = range.count == read.checksums.count * StoreLimits.blockSize
@@ -292,6 +311,16 @@ final class DataReader<Device: BlockDevice> {
             if !read.isCached || cache?.find(address) == nil { addresses.insert(address) }
         }
         return addresses
+    }
+}
+
+extension CachedObject {
+    /// The blocks of a unit that another object's record has at the same location, with the same checksums.
+    fileprivate func equalBlocks(inUnit index: Int, as other: UnitRecord, of owner: UInt64) -> UInt16 {
+        guard let own = unit(index)?.reseeded(from: number, index, to: owner, index) else { return 0 }
+        return BlockMask.indices(own.blockMask(sharedWith: other)).reduce(0) { mask, block in
+            own.checksums[block] == other.checksums[block] ? mask | 1 << UInt16(block) : mask
+        }
     }
 }
 

@@ -10,6 +10,7 @@ final class Load {
         case coalescing
         case deduplication
         case rewriting
+        case counting
     }
 
     let purpose: Purpose
@@ -50,6 +51,7 @@ struct Loads {
     enum LookupTarget {
         case record
         case units(Range<Int>)
+        case shared(RecordSlot)
     }
 
     struct Lookup {

@@ -19,7 +19,7 @@ extension ObjectStore {
             if try !workingSet.prefetchIfMissing(need, nil), try !startLoad(Load(.owner(need, token: token))) {
                 return false
             }
-            guard rewriter.isActive else { return true }
+            guard rewriter.hasCompression else { return true }
             return !throttle.delay(need, token: token, committedLSN: journal.committedLSN)
                 && recoveryCompressor.prepare(need, token: token) { rewriter.policy(of: $0) }
         } catch {
@@ -41,13 +41,15 @@ extension ObjectStore {
         case .owner(let need, _):
             _ = try workingSet.prefetchIfMissing(need, load)
         case .read(let read):
-            _ = try workingSet.prefetchIfMissing(read.object, offset: read.offset, length: UInt64(read.length), load)
+            _ = try workingSet.prefetchIfMissing(read, load)
         case .coalescing:
             try runCoalescingStep(with: load)
         case .deduplication:
             try runDeduplicationStep(with: load)
         case .rewriting:
-            try rewriter.planStep(with: load)
+            try runRewritingStep(with: load)
+        case .counting:
+            try runCountingStep(with: load)
         }
         return load.outstanding == 0
     }
@@ -66,7 +68,7 @@ extension ObjectStore {
         case .read(let read):
             startRead(read)
             workingSet.release(load)
-        case .coalescing, .deduplication, .rewriting:
+        case .coalescing, .deduplication, .rewriting, .counting:
             workingSet.release(load)
         }
     }

@@ -7,9 +7,12 @@ final class ReadOperation {
     let offset: UInt64
     let length: Int
     let token: UInt64
+    /// If set, the read only verifies the disk, and skips the blocks that the object shares with this version.
+    var verifiedVersion: ObjectID?
+    var isVerification: Bool { verifiedVersion != nil }
     /// Whether the read uses and fills the cache. This depends on the requested length, so that a caller can choose to
     /// read the disk: a scrub reads small objects too.
-    var isCached: Bool { length <= StoreLimits.maxCachedReadBlocks * StoreLimits.blockSize }
+    var isCached: Bool { length <= StoreLimits.maxCachedReadBlocks * StoreLimits.blockSize && !isVerification }
     /// Where the read ends in the object: at most at the object's size.
     var end: UInt64 = 0
     var attempt = 1

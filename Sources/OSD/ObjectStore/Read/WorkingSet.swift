@@ -99,15 +99,35 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
         let isFew = indices.count <= StoreLimits.maxPointLookups
         if !isFew { indices = 0..<object.storedUnitsEnd }
         let mayHaveChanged = metadata.changes.mayHaveChanged(object.id)
-        for index in indices where (isFew || mayHaveChanged) && !object.hasLoaded(index) {
-            let key = StoreKeys.unit(number, UInt32(index))
-            if mayHaveChanged, let change = metadata.pendingChange(ofRecord: key) {
-                try applyLookup(change.value.map { [(key, $0)] } ?? [], for: .units(index..<index + 1), of: object)
-            } else if isFew {
-                try lookUp(.units(index..<index + 1), of: object, for: load)
+        var needsScan = false
+        for index in indices where !object.hasLoaded(index) {
+            let slot = object.record?.slot(ofUnit: index)
+            let target: Loads.LookupTarget = slot.map { .shared($0) } ?? .units(index..<index + 1)
+            if mayHaveChanged,
+                case let key = slot.map({ StoreKeys.sharedRecord(object.key, $0) })
+                    ?? StoreKeys.unit(number, UInt32(index)),
+                let change = metadata.pendingChange(ofRecord: key)
+            {
+                try applyLookup(change.value.map { [(key, $0)] } ?? [], for: target, of: object)
+            } else if isFew || slot != nil {
+                try lookUp(target, of: object, for: load)
+            } else {
+                needsScan = true
             }
         }
-        if !isFew, !object.hasLoaded(indices) { try lookUp(.units(indices), of: object, for: load) }
+        if needsScan { try lookUp(.units(indices), of: object, for: load) }
+    }
+
+    /// Loads scattered units. Returns true if they are loaded.
+    @discardableResult
+    func loadUnits(covering indices: [Int], of object: CachedObject, for load: Load? = nil) throws(StoreError) -> Bool {
+        guard !indices.allSatisfy(object.hasLoaded) else { return true }
+        if indices.count > StoreLimits.maxPointLookups {
+            try loadUnits(of: object, for: load)
+        } else {
+            for index in indices { try loadUnits(index..<index + 1, of: object, for: load) }
+        }
+        return indices.allSatisfy(object.hasLoaded)
     }
 
     private func lookUp(_ wanted: Loads.LookupTarget, of object: CachedObject, for load: Load?) throws(StoreError) {
@@ -121,6 +141,8 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
             lookup =
                 indices.count == 1
                 ? .key(first) : .range(first, StoreKeys.unit(object.number, UInt32(indices.upperBound)))
+        case .shared(let slot):
+            lookup = .key(StoreKeys.sharedRecord(object.key, slot))
         }
         let found: KeyLookup.Found?
         do throws(KeyValueError) {
@@ -148,9 +170,15 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
             case .units(let indices):
                 for (key, value) in found.reversed() {
                     let index = try StoreKeys.unitIndex(key)
-                    if !object.hasLoaded(index) { object.setLoaded(index, try UnitRecord(value)) }
+                    // The metadata store may still have the key that a shared record has replaced.
+                    guard !object.hasLoaded(index), object.record?.slot(ofUnit: index) == nil else { continue }
+                    object.setLoaded(index, try UnitRecord(value))
                 }
-                for index in indices { object.setLoaded(index, nil) }
+                for index in indices where object.record?.slot(ofUnit: index) == nil { object.setLoaded(index, nil) }
+                objects.updateUnitCount(of: object)
+            case .shared(let slot):
+                guard !object.hasLoaded(slot.index) else { return }
+                object.setLoaded(slot.index, try UnitRecord(shared: found.first?.value, in: slot, for: object.number))
                 objects.updateUnitCount(of: object)
             }
         } catch {
@@ -164,6 +192,13 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     /// Records that the current transaction changes the object.
     @inline(__always)
     func recordChange(of object: CachedObject) { objects.recordChange(of: object) }
+
+    /// Records that the current transaction changes the object's own record.
+    @inline(__always)
+    func markChanged(_ object: CachedObject) {
+        object.recordChanged = true
+        objects.recordChange(of: object)
+    }
 
     /// The objects that the current transaction changes.
     var changedObjects: [CachedObject] { objects.changed }
@@ -225,7 +260,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
         case .write(let id, let offset, let length):
             guard let object = try prefetchIfMissing(id, offset: offset, length: length, load) else { return false }
             let change = RangeChange(offset: offset, length: length, isWrite: true, isCloned: false)
-            return prefetchEdgeUnits(of: change, in: object, load)
+            return try prefetchEdgeUnits(of: change, in: object, load)
         case .operations(let operations), .recovery(let operations):
             return try prefetchIfMissing(operations, load)
         }
@@ -246,7 +281,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
             guard let object = try prefetchIfMissing(id, offset: offset, length: length, load) else { return false }
             guard emptied != id else { return true }
             let change = RangeChange(offset: offset, length: length, isWrite: isWrite, isCloned: cloned == id)
-            return prefetchEdgeUnits(of: change, in: object, load)
+            return try prefetchEdgeUnits(of: change, in: object, load)
         }
         for operation in operations {
             let hasAll: Bool
@@ -265,6 +300,13 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
                 let hasSource = try prefetchIfMissing(id, units: CachedObject.allUnits, load) != nil
                 hasAll = try prefetchIfMissing(target, units: CachedObject.allUnits, load) != nil && hasSource
                 cloned = id
+            case .setAttribute(let id, let name, let value):
+                let object = try prefetchIfMissing(id, units: 0..<0, load)
+                hasAll =
+                    try object.map { object throws(StoreError) in
+                        try prefetchIfMissing(
+                            counted: object.unitsRecounted(bySetting: name, to: value), of: object, load)
+                    } ?? false
             default:
                 guard let id = operation.object else { continue }
                 hasAll = try prefetchIfMissing(id, units: 0..<0, load) != nil
@@ -291,6 +333,23 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
         return object.isLoaded && object.hasLoaded(units) ? object : nil
     }
 
+    /// The object of a read, if all records that it needs are loaded.
+    func prefetchIfMissing(_ read: ReadOperation, _ load: Load?) throws(StoreError) -> CachedObject? {
+        let (offset, length) = (read.offset, UInt64(read.length))
+        let object = try prefetchIfMissing(read.object, offset: offset, length: length, load)
+        guard let verified = read.verifiedVersion else { return object }
+        return try prefetchIfMissing(verified, offset: offset, length: length, load) == nil ? nil : object
+    }
+
+    /// Prefetches units that a change does not write, but counts again.
+    private func prefetchIfMissing(counted indices: [Int]?, of object: CachedObject, _ load: Load?) throws(StoreError)
+        -> Bool
+    {
+        guard let indices, allocator.hasFormat8 else { return true }
+        return load == nil
+            ? indices.allSatisfy(object.hasLoaded) : try loadUnits(covering: indices, of: object, for: load)
+    }
+
     /// A range of an object that is written or zeroed.
     private struct RangeChange {
         var offset: UInt64
@@ -301,7 +360,14 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// Prefetches old blocks for the first and last unit of a change. Only those two units can keep old data.
-    private func prefetchEdgeUnits(of change: RangeChange, in object: CachedObject, _ load: Load?) -> Bool {
+    private func prefetchEdgeUnits(of change: RangeChange, in object: CachedObject, _ load: Load?) throws(StoreError)
+        -> Bool
+    {
+        if let size = object.record?.size, change.offset > size, let last = CachedObject.unitOfPartialBlock(size: size),
+            try !prefetchIfMissing(counted: [last], of: object, load)
+        {
+            return false
+        }
         let indices = CachedObject.unitIndices(offset: change.offset, length: change.length)
         guard let first = indices.first, let last = indices.last else { return true }
         let hasFirst = prefetchIfMissing(change, unit: first, of: object, load)

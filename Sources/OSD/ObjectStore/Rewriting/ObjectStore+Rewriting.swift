@@ -4,7 +4,7 @@ import Wire
 
 /// Applies the steps of `Rewriter`.
 extension ObjectStore {
-    /// Sets the pools that compress, and for how long a unit must be unchanged first. No unit is rewritten before the
+    /// Sets the pools that compress, and for how long a unit must be unchanged before it is compressed or packed. No unit is rewritten before the
     /// first call.
     public func setCompression(_ policies: [PoolID: CompressionPolicy], delaySeconds: Int) {
         rewriter.configure(policies, delaySeconds: delaySeconds)
@@ -17,8 +17,11 @@ extension ObjectStore {
         throttle.markingDelays(in: rewriter.usage(commitPoint: journal.durableCommitPoint))
     }
 
-    /// True while any unit has yet to be examined, cold or not.
-    public var isRewriting: Bool { rewriter.hasWork || compressionUsage.values.contains { $0.pendingBytes > 0 } }
+    /// True while any unit has yet to be counted or examined, cold or not.
+    public var isRewriting: Bool {
+        counter.isCounting || rewriter.hasWork || rewriter.hasNewPools
+            || compressionUsage.values.contains { $0.pendingBytes > 0 }
+    }
 
     /// The last object in which the rewriter has found damage since the previous call.
     public func takeDamagedObject() -> ObjectID? { rewriter.takeDamagedObject() }
@@ -46,6 +49,24 @@ extension ObjectStore {
         }
         // Freed space returns only when the commit point covers it.
         if isUrgent, journal.isIdle, journal.durableCommitPoint < rewriter.lastLSN { requestCommitPoint() }
+    }
+
+    /// Runs the next step of the current job, unless data must be loaded first.
+    func runRewritingStep(with load: Load) throws(StoreError) {
+        guard let (head, step) = try rewriter.planStep(with: load), !step.keys.isEmpty || !step.versions.isEmpty else {
+            return
+        }
+        logKeyChanges { batch, writer in
+            for change in step.keys {
+                if let value = change.value { writer.put(change.key, value) } else { writer.remove(change.key) }
+            }
+            metadata.markChanged(head)
+            step.versions.forEach(workingSet.markChanged)
+            ledger.add(step.count, for: head)
+            putChangedRecords(&writer, isRewrite: true)
+            rewriter.recordLogged(in: batch)
+        }
+        closeBatchIfFull()
     }
 
     private func applyRewrites() throws(StoreError) {

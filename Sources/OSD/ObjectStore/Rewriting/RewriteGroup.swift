@@ -75,11 +75,24 @@ struct RewriteGroup {
     }
 
     /// Whether the blocks move even if they do not compress: to free unused blocks, or to form a whole unit again.
-    func movesPlain(under policy: CompressionPolicy?, mustMove: Bool) -> Bool {
-        let count = blocks.nonzeroBitCount
+    func movesPlain(for goal: RewriteGoal, mustMove: Bool) -> Bool {
+        let count = blocks.nonzeroBitCount, policy = goal.policy
+        if goal.packs, policy == nil, pieces.allSatisfy({ $0.piece.compressed == nil }) {
+            return mustMove || needsPacking
+        }
         guard isPacked else { return count <= policy?.maxBlocks(for: storedBlocks) ?? 0 }
         guard count == storedBlocks else { return count < storedBlocks }
         return mustMove || (count == StoreLimits.blocksPerUnit && pieces.count > 1)
+    }
+
+    /// A unit that no snapshot shares is always tidied. Others tolerate some waste, because each removed snapshot leaves a
+    /// little, and a rewrite changes the records of all versions.
+    private var needsPacking: Bool {
+        let count = blocks.nonzeroBitCount
+        guard isPacked || pieces.count > 1 else { return RewriteLimits.isSparse(count, in: storedBlocks) }
+        guard pieces.count < RewriteLimits.scatteredPieces else { return true }
+        guard users.count == 1 else { return storedBlocks - count > count / RewriteLimits.wasteDivisor }
+        return storedBlocks > count || count == StoreLimits.blocksPerUnit && pieces.count > 1
     }
 
     /// A hash of the content and the goal, which is the same in all versions. Its lowest 6 bits are those of `index`.

@@ -9,6 +9,12 @@ struct Rewrite {
     let movesPlain: Bool
     /// True if the group has to leave a sparse unit.
     let empties: Bool
+
+    /// What the rewrite counts for the pace.
+    var work: Int {
+        task.goal != nil
+            ? RewriteLimits.workPerGroup : 1 + (group.blocks.nonzeroBitCount - 1) / RewriteLimits.workPerGroup
+    }
 }
 
 /// Examines the due units of all versions of one object, step by step.
@@ -16,6 +22,8 @@ struct Rewrite {
 /// It skips units that have changed since it began, and groups with a block that does not verify. A repair is a change,
 /// so both are examined again. The fingerprints of groups that did not compress are stored, so that snapshots and
 /// restarts cause no new attempt.
+///
+/// With packing, a job ends by sharing the equal records of clones.
 ///
 /// A job that *unpacks* only moves the remaining blocks of one version's oversized pieces into loose blocks. Pieces never
 /// change, so writes do not disturb it.
@@ -29,31 +37,36 @@ final class RewriteJob<Device: BlockDevice, Keys: KeyValueStore> {
     private let allocator: ExtentAllocator<Device, Keys>
     private let workingSet: WorkingSet<Device, Keys>
     private let versions: [ObjectID]
+    private let maxTransactionBytes: Int
     /// The most versions whose records fit into one transaction.
-    private let maxUsers: Int
+    private var maxUsers = 0
+    private let sharer: RecordSharer?
     /// The next group to examine; nil after the last.
     private var cursor: (index: Int, oldest: Int)? = (0, 0)
     private var storedRejections: Set<UInt64> = []
     private var rejections: Set<UInt64> = []
 
     init(
-        _ entry: RewriteBacklog.Entry, unpacking version: ObjectID?, geometry: StoreGeometry,
+        _ entry: RewriteBacklog.Entry, unpacking version: ObjectID?, packs: Bool, geometry: StoreGeometry,
         metadata: MetadataView<Keys>,
         allocator: ExtentAllocator<Device, Keys>, workingSet: WorkingSet<Device, Keys>
     ) throws(StoreError) {
         (self.entry, self.allocator, self.workingSet) = (entry, allocator, workingSet)
-        maxUsers = StoreLimits.largestTransaction(journal: geometry.journalLength) / RewriteLimits.bytesPerRecord
+        maxTransactionBytes = StoreLimits.largestTransaction(journal: geometry.journalLength)
         unpacks = version != nil
         if let version {
-            versions = [version]
+            (versions, sharer) = ([version], nil)
             return
         }
         versions = try metadata.listVersions(of: entry.head)
+        sharer =
+            packs ? try RecordSharer(entry.head, versions: versions, maxBytes: maxTransactionBytes / 2, metadata) : nil
         var reader = ByteReader(try metadata.value(StoreKeys.rejections(entry.head)) ?? .empty)
         while reader.remaining > 0, let fingerprint = try? reader.readU64() { storedRejections.insert(fingerprint) }
     }
 
-    var isDone: Bool { cursor == nil }
+    var isDone: Bool { cursor == nil && sharer?.isDone != false }
+    var isSharingRecords: Bool { cursor == nil && !isDone }
 
     private func covers(_ index: Int) -> Bool {
         entry.taken & (unpacks ? .max : ~entry.changed) & UnitMask(unit: index) != 0
@@ -86,17 +99,28 @@ final class RewriteJob<Device: BlockDevice, Keys: KeyValueStore> {
         writer.put(key, Bytes.encoding(capacity: 8 * kept.count) { for value in kept { $0.writeU64(value) } })
     }
 
-    /// The next groups to rewrite; nil if the load must complete first.
-    func nextStep(policy: CompressionPolicy?, isEmptying: Bool, _ load: Load) throws(StoreError) -> [Rewrite]? {
+    /// The versions with all their units; nil if the load must complete first.
+    func loadVersions(_ load: Load) throws(StoreError) -> [CachedObject]? {
         var objects: [CachedObject] = []
         for id in versions {
             if let found = try workingSet.prefetchIfMissing(id, units: CachedObject.allUnits, load) {
                 objects.append(found)
             }
         }
-        guard load.outstanding == 0 else { return nil }
+        return load.outstanding == 0 ? objects : nil
+    }
+
+    func shareRecords(of objects: [CachedObject]) -> RecordSharer.Step? { sharer?.nextStep(objects) }
+
+    /// The next groups to rewrite; nil if the load must complete first. Groups leave the divided units that have at most
+    /// `sparseBlocks` in use.
+    func nextStep(for goal: RewriteGoal, emptying sparseBlocks: Int?, _ load: Load) throws(StoreError) -> [Rewrite]? {
+        guard let objects = try loadVersions(load) else { return nil }
+        // A version that leaves a shared record also logs its own record.
+        let recordBytes = objects.reduce(0) { max($0, $1.record?.hasSlots == true ? $1.recordBytes : 0) }
+        maxUsers = maxTransactionBytes / (RewriteLimits.bytesPerRecord + recordBytes)
         var next = cursor
-        let chosen = choose(among: objects, from: &next) { candidate($0, policy: policy, isEmptying: isEmptying) }
+        let chosen = choose(among: objects, from: &next) { candidate($0, for: goal, emptying: sparseBlocks) }
         for candidate in chosen { prefetch(candidate.group, load) }
         guard load.outstanding == 0 else { return nil }
         cursor = next
@@ -140,22 +164,25 @@ final class RewriteJob<Device: BlockDevice, Keys: KeyValueStore> {
         return objects.compactMap { RewriteGroup.oversized(at: index, of: $0, references: references) }
     }
 
-    private func candidate(_ group: RewriteGroup, policy: CompressionPolicy?, isEmptying: Bool) -> Candidate? {
+    private func candidate(_ group: RewriteGroup, for wanted: RewriteGoal, emptying sparseBlocks: Int?) -> Candidate? {
         if unpacks { return (group, nil, true, false) }
-        let empties = isEmptying && group.isPacked && group.pieces.contains { isInSparseUnit($0.piece) }
-        var goal = group.goal(under: policy, mustMove: empties)
+        let empties =
+            sparseBlocks.map { most in group.isPacked && group.pieces.contains { leastUse(of: $0.piece) <= most } }
+            ?? false
+        var goal = group.goal(under: wanted.policy, mustMove: empties)
         if !storedRejections.isEmpty, let known = goal.map(group.fingerprint), storedRejections.contains(known) {
             rejections.insert(known)
             goal = nil
         }
-        let movesPlain = group.movesPlain(under: policy, mustMove: empties)
+        let movesPlain = group.movesPlain(for: wanted, mustMove: empties)
         return goal != nil || movesPlain ? (group, goal, movesPlain, empties) : nil
     }
 
-    private func isInSparseUnit(_ piece: Piece) -> Bool {
+    /// The blocks in use in the emptiest unit that has a part of the piece.
+    private func leastUse(of piece: Piece) -> Int {
         var least = StoreLimits.blocksPerUnit
         piece.forEachExtent { least = min(least, allocator.space.units.usedBlocks(of: $0.unit)) }
-        return least <= StoreLimits.sparseUnitBlocks
+        return least
     }
 
     private func prefetch(_ group: RewriteGroup, _ load: Load) {

@@ -1,5 +1,14 @@
-/// The limits of background compression.
+/// The limits of background compression and packing.
 enum RewriteLimits {
+    /// Whether an extent is worth packing: it takes more than 1.3 times its blocks with data.
+    @inline(__always)
+    static func isSparse(_ blocks: Int, in stored: Int) -> Bool { 10 * stored > 13 * blocks }
+    /// Several pieces that versions share are packed again once they take an eighth more than their blocks, or are so many.
+    static let wasteDivisor = 8
+    static let scatteredPieces = 4
+    /// The metadata store is compacted when the rewriter has changed so many records, and is at rest.
+    static let recordsBeforeCompaction = 4096
+
     /// Steps per turn, and the most groups in a step.
     static let stepsPerTurn = 8
     static let groupsPerStep = 16
@@ -17,7 +26,7 @@ enum RewriteLimits {
     static let rejections = 2048
 
     /// The work that a second allows: `workTimesRequests` divided by its requests, but at least `minWorkPerSecond`.
-    /// A step counts as 1, and each of its groups as `workPerGroup`. A request counts once for each `bytesPerRequest`.
+    /// A step counts as 1, and each of its groups as up to `workPerGroup`. A request counts once for each `bytesPerRequest`.
     static let workTimesRequests = 256_000
     static let minWorkPerSecond = 64
     static let workPerGroup = 4
@@ -35,6 +44,13 @@ enum RewriteLimits {
     static let gapDivisor = 32
     static let gapDivisorWhenFull = 128
     static let minGapBlocks = 64
+    /// With packing, also once they have grown by this fraction of all parts. A pass examines every object, so it must also
+    /// gain a fraction of the used space.
+    static let packedGapDivisor = 8
+    static let usedSpaceDivisor = 256
+    /// A divided unit with at most this many blocks in use is emptied. With packing, at most 1.23 times the space remains.
+    static let sparseUnitBlocks = 8
+    static let sparseUnitBlocksWithPacking = 12
     /// Seconds for which emptying waits for the rewriter to catch up. New pieces often fill the gaps.
     static let emptyingDelaySeconds = 30
 

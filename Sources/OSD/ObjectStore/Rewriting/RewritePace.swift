@@ -19,7 +19,7 @@ struct RewritePace {
         requests += RewriteLimits.requestsPerWrite - 1
     }
 
-    mutating func recordStep(groups: Int) { work += 1 + groups * RewriteLimits.workPerGroup }
+    mutating func recordStep(work groups: Int) { work += 1 + groups }
 
     mutating func secondPassed(isNearfull: Bool) {
         (previousRequests, requests, work, self.isNearfull) = (requests, 0, 0, isNearfull)

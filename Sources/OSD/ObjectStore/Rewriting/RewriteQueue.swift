@@ -2,16 +2,17 @@ import KeyValueStore
 import Storage
 import Wire
 
-/// The rewriter's work, which survives restarts. It tracks the pools that have a policy or compressed data.
+/// The rewriter's work, which survives restarts. It tracks the pools that have a policy or compressed data, and with
+/// packing all pools.
 ///
 /// An object has a key from its first change until all of its units are examined. The backlog holds a bounded number of
-/// these objects, and a scan of the keys finds the others. All objects of a pool are listed only for a new policy, and
+/// these objects, and a scan of the keys finds the others. All objects of a pool are listed only for a new goal, and
 /// to empty sparse units.
 final class RewriteQueue<Keys: KeyValueStore> {
     private struct TrackedPool {
-        /// The encoded policy for which the objects have been listed, or are being listed.
-        var policy: Bytes
-        var isPolicyNew = false
+        /// The encoded goal for which the objects have been listed, or are being listed.
+        var goal: Bytes
+        var isGoalNew = false
         /// The keys that are left to scan: those of objects, and those of their work.
         var objects: [Range<Bytes>] = []
         var work: [Range<Bytes>] = []
@@ -49,9 +50,12 @@ final class RewriteQueue<Keys: KeyValueStore> {
     func tracks(_ pool: PoolID) -> Bool { trackedPools.contains(pool) }
     func needsScan(_ pool: PoolID) -> Bool { pools[pool]?.needsScan == true }
 
-    /// True until all objects of the pool have been listed for this policy.
-    func isListing(_ pool: PoolID, for policy: CompressionPolicy) -> Bool {
-        pools[pool].map { $0.isPolicyNew || $0.policy != Self.encoded(policy) } ?? true
+    /// Whether the pool had a policy when it was last tracked. That is also known before the owner sets the policies.
+    func hasPolicy(_ pool: PoolID) -> Bool { pools[pool].map { RewriteGoal.hasPolicy($0.goal) } ?? false }
+
+    /// True until all objects of the pool have been listed for this goal.
+    func isListing(_ pool: PoolID, for goal: RewriteGoal) -> Bool {
+        pools[pool].map { $0.isGoalNew || $0.goal != goal.encoded } ?? true
     }
 
     func setDelay(seconds: Int) { backlog.delaySeconds = seconds }
@@ -62,16 +66,16 @@ final class RewriteQueue<Keys: KeyValueStore> {
     func loadPools() throws(StoreError) {
         try metadata.forEach(StoreKeys.policyTag, removedSingly: true) { key, value throws(WireError) in
             let pool = PoolID(Int64(bitPattern: try StoreKeys.decodeNumber64(key)))
-            pools[pool] = TrackedPool(policy: value.compacted(), hasOverflowed: true)
+            pools[pool] = TrackedPool(goal: value.compacted(), hasOverflowed: true)
         }
     }
 
-    func track(_ pool: PoolID, policy: CompressionPolicy?, _ writer: inout KeyBatchWriter) {
-        let encoded = policy.map { Self.encoded($0) } ?? .empty
-        guard pools[pool]?.policy != encoded else { return }
-        var state = pools[pool] ?? TrackedPool(policy: encoded)
-        (state.policy, state.isPolicyNew) = (encoded, policy != nil)
-        state.objects = policy == nil ? [] : Self.ranges(StoreKeys.objectTag, of: pool)
+    func track(_ pool: PoolID, goal: RewriteGoal, _ writer: inout KeyBatchWriter) {
+        let encoded = goal.encoded
+        guard pools[pool]?.goal != encoded else { return }
+        var state = pools[pool] ?? TrackedPool(goal: encoded)
+        (state.goal, state.isGoalNew) = (encoded, !encoded.isEmpty)
+        state.objects = encoded.isEmpty ? [] : Self.ranges(StoreKeys.objectTag, of: pool)
         pools[pool] = state
         writer.put(StoreKeys.policy(pool), .empty)
     }
@@ -90,13 +94,6 @@ final class RewriteQueue<Keys: KeyValueStore> {
         for pool in trackedPools { pools[pool]?.objects = Self.ranges(StoreKeys.objectTag, of: pool) }
     }
 
-    private static func encoded(_ policy: CompressionPolicy) -> Bytes {
-        .encoding(capacity: 5) { writer in
-            writer.writeU8(policy.algorithm.rawValue)
-            writer.writeU32(policy.requiredMillionths)
-        }
-    }
-
     private static func ranges(_ tag: UInt8, of pool: PoolID) -> [Range<Bytes>] {
         [pool, pool.shardPool].map { pool in
             let (lower, upper) = StoreKeys.bounds(ObjectRange(pool: pool, seed: 0, bits: 0))
@@ -113,7 +110,7 @@ final class RewriteQueue<Keys: KeyValueStore> {
         var entry = backlog.find(head)
         if entry == nil {
             let isSingleBlock = size <= StoreLimits.blockSize && units == [0] && object.unit(0)?.isPacked == false
-            guard !isSingleBlock else { return }
+            guard !isSingleBlock || object.record?.hasSlots == true else { return }
             if backlog.count < capacity { entry = add(head) } else { pools[head.owningPool]?.hasOverflowed = true }
             writer.put(StoreKeys.rewrite(head), .empty)
         }
@@ -159,9 +156,9 @@ final class RewriteQueue<Keys: KeyValueStore> {
                 writer.put(StoreKeys.rewrite(head), .empty)
             }
             if state.objects.isEmpty {
-                state.isPolicyNew = false
+                state.isGoalNew = false
                 servedAtEndOfListing = backlog.servedCount + backlog.readyCount
-                writer.put(StoreKeys.policy(pool), state.policy)
+                writer.put(StoreKeys.policy(pool), state.goal)
             }
         }
         pools[pool] = state

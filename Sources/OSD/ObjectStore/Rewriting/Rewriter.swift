@@ -3,7 +3,8 @@ import KeyValueStore
 import Storage
 import Wire
 
-/// Compresses cold units, rewrites those that have changed, and empties sparse ones. The owner applies each rewrite.
+/// Compresses or packs cold units, rewrites those that have changed, and empties sparse ones. The owner applies each
+/// rewrite.
 ///
 /// One step is in progress at a time. It loads and verifies a few groups, has another thread compress them, and
 /// relocates those that have not changed meanwhile. The owner must report every change of a unit, except for these
@@ -16,9 +17,12 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
     private let metadata: MetadataView<Keys>
     private let allocator: ExtentAllocator<Device, Keys>
     private let workingSet: WorkingSet<Device, Keys>
+    private let ledger: SpaceLedger
     private let queue: RewriteQueue<Keys>
-    /// False while no pool has a policy or compressed data.
+    /// False while the store does not pack, and `hasCompression` is false.
     private(set) var isActive = false
+    /// False while no pool has a policy or compressed data.
+    private(set) var hasCompression = false
     /// Nil until the owner sets them. Changes are recorded even then, but no work is done.
     private(set) var policies: [PoolID: CompressionPolicy]?
     private var mustUpdatePools = false
@@ -34,21 +38,30 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
     private var withoutGain = (steps: 0, seconds: 0)
     /// The last record with changes of the rewriter.
     private(set) var lastLSN: UInt64 = 0
+    /// The records that the rewriter has changed since `takeFinishedWork`.
+    private var changedRecords = 0
     private var counts = StoreCounters()
     private var damagedObject: ObjectID?
 
     init(
         device: Device, geometry: StoreGeometry, metadata: MetadataView<Keys>,
-        allocator: ExtentAllocator<Device, Keys>, workingSet: WorkingSet<Device, Keys>, options: StoreOptions
+        allocator: ExtentAllocator<Device, Keys>, workingSet: WorkingSet<Device, Keys>, ledger: SpaceLedger,
+        options: StoreOptions
     ) {
         self.device = device
+        self.ledger = ledger
         (self.geometry, self.metadata, self.allocator, self.workingSet) = (geometry, metadata, allocator, workingSet)
         queue = RewriteQueue(metadata: metadata, capacity: options.rewriteBacklogObjects)
     }
 
     func loadPools() throws(StoreError) {
         if allocator.hasFormat7 { try queue.loadPools() }
-        isActive = !queue.trackedPools.isEmpty
+        updateActivity()
+    }
+
+    private func updateActivity() {
+        hasCompression = policies?.isEmpty == false || queue.trackedPools.contains(where: compresses)
+        isActive = hasCompression || packs
     }
 
     func addCounters(to counters: inout StoreCounters) {
@@ -57,6 +70,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
         counters.damagedUnits += counts.damagedUnits
         counters.emptiedUnits += counts.emptiedUnits
         counters.abandonedRewrites += counts.abandonedRewrites
+        counters.sharedRecords += counts.sharedRecords
     }
 
     func takeDamagedObject() -> ObjectID? { damagedObject.take() }
@@ -65,7 +79,9 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
 
     var isCompressing: Bool { phase == .compressing }
     var hasWork: Bool { queue.backlog.count > 0 || queue.needsScan || hasGapsToClose }
-    var isAtRest: Bool { !hasWork && policies?.allSatisfy { !queue.isListing($0.key, for: $0.value) } == true }
+    var isAtRest: Bool { !hasWork && policies?.keys.allSatisfy { !isListing($0) } == true }
+    /// True while the store has objects in a pool that it has yet to pack.
+    var hasNewPools: Bool { packs && ledger.pools.keys.contains { isListing($0.poolOfShards ?? $0) } }
     var isWorking: Bool { queue.backlog.count > 0 && canWork }
     var examinedUnits: Int { queue.backlog.examinedUnits }
     var mayFreeSpace: Bool {
@@ -80,27 +96,48 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
         policies != nil && allocator.hasFormat7 && !allocator.space.isMetadataShort && allocator.space.units.free > 0
     }
 
+    /// Packing changes the counts, so it begins when they are complete.
+    private var packs: Bool { ledger.isComplete }
+
+    private func goal(of pool: PoolID) -> RewriteGoal { RewriteGoal(policy: policies?[pool], packs: packs) }
+
+    private func isListing(_ pool: PoolID) -> Bool { queue.isListing(pool, for: goal(of: pool)) }
+
+    private var sparseBlocks: Int { packs ? RewriteLimits.sparseUnitBlocksWithPacking : RewriteLimits.sparseUnitBlocks }
+
     private var gaps: Int { allocator.space.units.freePartBlocks }
 
     /// How much the gaps must grow before a pass begins.
     private var gapLimit: Int {
         let blocks = allocator.compressedTotals.values.reduce(0) { $0 + max(0, $1.storedBytes) } / StoreLimits.blockSize
         let divisor = allocator.space.isFull ? RewriteLimits.gapDivisorWhenFull : RewriteLimits.gapDivisor
-        return blocks == 0 ? .max : max(RewriteLimits.minGapBlocks, blocks / divisor)
+        var limit = blocks == 0 ? .max : blocks / divisor
+        if packs {
+            let parts =
+                allocator.space.units.usedPartBlocks / (pace.isNearfull ? divisor : RewriteLimits.packedGapDivisor)
+            let used = Int(allocator.space.usage.used) / StoreLimits.blockSize
+            limit = min(limit, max(parts, used / RewriteLimits.usedSpaceDivisor))
+        }
+        return max(RewriteLimits.minGapBlocks, limit)
     }
 
     private var hasGapsToClose: Bool { emptying.isActive || emptying.isDue(gaps: gaps, limit: gapLimit) }
 
-    func tracks(_ object: ObjectID) -> Bool { queue.tracks(object.owningPool) }
+    /// Whether the object's pool has a policy or compressed data.
+    func compresses(_ object: ObjectID) -> Bool { hasCompression && compresses(object.owningPool) }
 
-    func policy(of object: ObjectID) -> CompressionPolicy? { tracks(object) ? policies?[object.owningPool] : nil }
+    private func compresses(_ pool: PoolID) -> Bool {
+        queue.tracks(pool) && (!packs || queue.hasPolicy(pool) || allocator.compressedTotals[pool] != nil)
+    }
+
+    func hasPolicy(_ object: ObjectID) -> Bool { hasCompression && queue.hasPolicy(object.owningPool) }
+
+    func policy(of object: ObjectID) -> CompressionPolicy? { compresses(object) ? policies?[object.owningPool] : nil }
 
     /// Work of unknown size counts as one block, so a pool has no pending bytes only at rest.
     func usage(commitPoint: UInt64) -> [PoolID: CompressionUsage] {
         var all = allocator.compressionUsage
-        for (pool, policy) in policies ?? [:] {
-            all[pool, default: CompressionUsage()].isListing = queue.isListing(pool, for: policy)
-        }
+        for pool in (policies ?? [:]).keys { all[pool, default: CompressionUsage()].isListing = isListing(pool) }
         let isSettling = hasGapsToClose || (queue.backlog.count == 0 && lastLSN > commitPoint)
         for (pool, usage) in all {
             let least = isSettling || usage.isListing || queue.needsScan(pool) ? StoreLimits.blockSize : 0
@@ -115,12 +152,13 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
         (self.policies, self.delaySeconds, mustUpdatePools) = (policies, delaySeconds, true)
         updateDelay()
         guard !policies.isEmpty else { return }
-        isActive = true
-        allocator.requestFormat7()
+        updateActivity()
+        allocator.request(format: Superblock.packedVersion)
     }
 
     func secondPassed() {
-        (mustUpdatePools, isActive) = (true, policies?.isEmpty == false || !queue.trackedPools.isEmpty)
+        mustUpdatePools = true
+        updateActivity()
         let isBehind = job?.unpacks == false || queue.needsScan || queue.backlog.readyCount > 0
         if !isBehind || queue.isPastListing, emptying.advance(gaps: gaps, limit: gapLimit, isBehind: isBehind) {
             queue.listAllObjects()
@@ -136,30 +174,63 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     @inline(__always)
-    func recordRead(bytes: Int) { if isActive { pace.recordRequest(bytes: bytes) } }
+    func recordRead(bytes: Int) { pace.recordRequest(bytes: bytes) }
 
     /// Records the units that the current transaction has changed.
     func recordChanges(_ writer: inout KeyBatchWriter) {
         for object in workingSet.changedObjects {
-            // A new clone has no new data.
-            let isWrite = object.id.snap == .head || object.id.pool.poolOfShards != nil
             pace.recordWrite(bytes: (object.changedUnits.count - 1) * StoreLimits.unitSize)
-            queue.recordChange(of: object, units: object.changedUnits, isWrite: isWrite, &writer)
-            for index in object.changedUnits
-            where isWrite && object.unit(index)?.oversizedLayer(references: allocator.referenceCount(of:)) != nil {
-                queue.markOversized(unit: index, of: object.id)
+            if compresses(object.id) {
+                recordCompressibleChange(of: object, &writer)
+            } else if packs, object.hasSparseChange || concernsOtherVersions(object.id) {
+                queue.recordChange(of: object, units: object.changedUnits, isWrite: true, &writer)
             }
         }
     }
 
-    /// A version is about to be removed. That may leave unused blocks in the pieces of the others.
+    /// Dense changes of a head need no packing. But they may outdate what the current job has read.
+    @inline(__always)
+    private func concernsOtherVersions(_ id: ObjectID) -> Bool {
+        id.snap != .head || job?.entry.head.isSameObject(as: id) == true
+    }
+
+    private func recordCompressibleChange(of object: CachedObject, _ writer: inout KeyBatchWriter) {
+        // A new clone has no new data.
+        let isWrite = object.id.snap == .head || object.id.pool.poolOfShards != nil
+        queue.recordChange(of: object, units: object.changedUnits, isWrite: isWrite, &writer)
+        for index in object.changedUnits
+        where isWrite && object.unit(index)?.oversizedLayer(references: allocator.referenceCount(of:)) != nil {
+            queue.markOversized(unit: index, of: object.id)
+        }
+    }
+
+    /// A version has released its extents, and is about to be removed. That may leave unused blocks in the pieces of the others.
     func recordRemoval(of object: CachedObject, units: [Int], _ writer: inout KeyBatchWriter) {
-        if isActive { queue.recordChange(of: object, units: units, isWrite: false, &writer) }
+        guard isActive else { return }
+        let sharesData = units.contains { index in
+            object.unit(index)?.pieces.contains { allocator.referenceCount(of: $0.piece) > 0 } == true
+        }
+        guard sharesData || compresses(object.id) || concernsOtherVersions(object.id) else { return }
+        queue.recordChange(of: object, units: units, isWrite: false, &writer)
     }
 
     func recordLogged(in batch: Batch) { lastLSN = batch.lsn }
 
+    /// True once after the rewriter has changed many records, and has come to rest.
+    func takeFinishedWork() -> Bool {
+        guard changedRecords >= RewriteLimits.recordsBeforeCompaction, !hasWork else { return false }
+        changedRecords = 0
+        return true
+    }
+
     // MARK: Steps
+
+    /// Whether the pace allows a step of other background work. If so, it counts like a full step.
+    func admitOtherStep() -> Bool {
+        guard pace.allowsWork else { return false }
+        pace.recordStep(work: RewriteLimits.workPerGroup)
+        return true
+    }
 
     /// Urgent work ignores the pace and the delay. So do unpacking, and any job that blocks unpacking.
     func isStepDue(isUrgent: Bool) -> Bool {
@@ -187,7 +258,8 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
             if let oversized { Optional(oversized.entry) } else { try takeDueEntry(isUrgent: isUrgent, &writer) }
         guard let entry else { return false }
         job = try RewriteJob(
-            entry, unpacking: oversized?.version, geometry: geometry, metadata: metadata, allocator: allocator,
+            entry, unpacking: oversized?.version, packs: packs, geometry: geometry, metadata: metadata,
+            allocator: allocator,
             workingSet: workingSet)
         return true
     }
@@ -199,7 +271,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
         if mustUpdatePools { updatePools(&writer) }
         if queue.isScanDue {
             try queue.scan(&writer)
-            pace.recordStep(groups: 0)
+            pace.recordStep(work: 0)
         }
         return queue.take(isUrgent: isUrgent)
     }
@@ -207,18 +279,36 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
     private func updatePools(_ writer: inout KeyBatchWriter) {
         mustUpdatePools = false
         let compressed = allocator.compressedTotals.filter { $0.value.storedBytes > 0 }
-        let wanted = Set(compressed.keys).union((policies ?? [:]).keys)
+        var wanted = Set(compressed.keys).union((policies ?? [:]).keys)
+        // Shared records count too, so a pool stays until its last job has removed them.
+        if packs { wanted.formUnion(ledger.pools.keys.map { $0.poolOfShards ?? $0 }) }
         for pool in queue.trackedPools where !wanted.contains(pool) { queue.forget(pool, &writer) }
-        for pool in wanted.sorted() { queue.track(pool, policy: policies?[pool], &writer) }
+        for pool in wanted.sorted() { queue.track(pool, goal: goal(of: pool), &writer) }
+        updateActivity()
     }
 
-    /// Starts to compress the job's next groups, unless data must be loaded first.
-    func planStep(with load: Load) throws(StoreError) {
+    /// Begins the job's next step, unless data must be loaded first. Returns the step if it shares records.
+    func planStep(with load: Load) throws(StoreError) -> (head: ObjectID, RecordSharer.Step)? {
         guard let job else { preconditionFailure("the rewriter loads without a job") }
         phase = .loading
-        guard let step = try job.nextStep(policy: policy(of: job.entry.head), isEmptying: emptying.isActive, load)
-        else { return }
-        if !job.unpacks { pace.recordStep(groups: step.count) }
+        guard job.isSharingRecords else {
+            try startCompression(of: job, load)
+            return nil
+        }
+        guard let step = try job.loadVersions(load).flatMap(job.shareRecords) else { return nil }
+        phase = .idle
+        pace.recordStep(work: step.keys.isEmpty ? 0 : RewriteLimits.workPerGroup)
+        counts.sharedRecords += UInt64(step.replacedRecords)
+        changedRecords += step.keys.count
+        return (job.entry.head, step)
+    }
+
+    private func startCompression(of job: RewriteJob<Device, Keys>, _ load: Load) throws(StoreError) {
+        let goal = RewriteGoal(policy: policy(of: job.entry.head), packs: packs)
+        guard let step = try job.nextStep(for: goal, emptying: emptying.isActive ? sparseBlocks : nil, load) else {
+            return
+        }
+        if !job.unpacks { pace.recordStep(work: step.reduce(0) { $0 + $1.work }) }
         phase = step.isEmpty ? .idle : .compressing
         guard !step.isEmpty else { return }
         for user in step.flatMap(\.group.users) { user.object.pins += 1 }
@@ -248,8 +338,9 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
             let blocks = task.result?.layout.storedBlocks ?? group.blocks.nonzeroBitCount
             precondition(blocks <= group.storedBlocks, "\(group.storedBlocks) blocks become \(blocks)")
             if blocks < group.storedBlocks || rewrite.empties { withoutGain = (0, 0) }
-            allocator.fillsSparseUnits = !rewrite.empties || allocator.space.units.free <= reservedUnits
-            defer { allocator.fillsSparseUnits = true }
+            allocator.avoidedBlocks = rewrite.empties && allocator.space.units.free > reservedUnits ? sparseBlocks : nil
+            defer { allocator.avoidedBlocks = nil }
+            changedRecords += group.users.count
             try relocate(group, task)
             counts.rewrittenUnits += 1
             if rewrite.empties { counts.emptiedUnits += 1 }

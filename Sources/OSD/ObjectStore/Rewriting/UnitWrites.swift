@@ -46,3 +46,17 @@ extension Transaction.Operation {
         }
     }
 }
+
+extension Transaction {
+    /// The indices of the units of which the transaction writes so few blocks that they are worth packing.
+    var sparseUnits: Set<Int> {
+        var written: [Int: UInt16] = [:]
+        for case .write(_, let offset, let data) in operations {
+            for index in CachedObject.unitIndices(offset: offset, length: UInt64(data.count)) {
+                written[index, default: 0] |= BlockMask.touched(
+                    by: Int(offset)..<Int(offset) + data.count, inUnit: index)
+            }
+        }
+        return Set(written.filter { RewriteLimits.isSparse($1.nonzeroBitCount, in: StoreLimits.blocksPerUnit) }.keys)
+    }
+}

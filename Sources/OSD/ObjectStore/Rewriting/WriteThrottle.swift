@@ -87,15 +87,15 @@ final class WriteThrottle<Device: BlockDevice, Keys: KeyValueStore> {
         case .record, .extents:
             return false
         case .write(let id, let offset, let length):
-            guard rewriter.tracks(id), isNearLimit else { return false }
+            guard rewriter.compresses(id), isNearLimit else { return false }
             bytes = estimator.minBytesNeeded(toWrite: offset..<offset + length, of: id)
             written = Int(length)
         case .operations(let operations):
-            guard isTracked(operations), isNearLimit else { return false }
+            guard isCompressed(operations), isNearLimit else { return false }
             bytes = estimator.minBytesNeeded(of: operations, inPlace: allocator.space.isFull)
             written = Transaction(operations).spaceNeeded.bytes
         case .recovery(let operations):
-            guard isNearLimit || allocator.space.fullness > .ok, isTracked(operations) else { return false }
+            guard isNearLimit || allocator.space.fullness > .ok, isCompressed(operations) else { return false }
             written = Transaction(operations).spaceNeeded.bytes
         }
         guard bytes != 0 else { return false }
@@ -125,8 +125,8 @@ final class WriteThrottle<Device: BlockDevice, Keys: KeyValueStore> {
         waiting = []
     }
 
-    private func isTracked(_ operations: [Transaction.Operation]) -> Bool {
-        operations.contains { $0.object.map(rewriter.tracks) == true }
+    private func isCompressed(_ operations: [Transaction.Operation]) -> Bool {
+        operations.contains { $0.object.map(rewriter.compresses) == true }
     }
 
     private func mustWait(for bytes: UInt64?, committedLSN: UInt64) -> Bool {

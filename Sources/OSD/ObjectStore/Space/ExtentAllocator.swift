@@ -1,3 +1,4 @@
+import Glibc
 import KeyValueStore
 import Storage
 import Wire
@@ -24,8 +25,10 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     private var changedSharedExtents: [UnitExtent] = []
     private(set) var backlog = MapBacklog()
     private var totals = CompressedTotals()
-    /// False while sparse units are being emptied, so that new pieces avoid them.
-    var fillsSparseUnits = true
+    /// While sparse units are being emptied, new pieces avoid the units with at most this many blocks in use.
+    var avoidedBlocks: Int?
+    /// The blocks that were allocated, minus those that were freed, since `takeAllocatedChange`.
+    private var allocatedChange = 0
     private var punches: UInt64 = 0
     private var failedPunches: UInt64 = 0
 
@@ -50,6 +53,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     func allocate(_ wanted: Int) -> (first: UInt32, count: Int)? {
         guard let (first, count) = space.allocate(wanted) else { return nil }
         for unit in first..<first + UInt32(count) { recordAllocation(UnitExtent(unit: unit)) }
+        allocatedChange += count * StoreLimits.blocksPerUnit
         return (first, count)
     }
 
@@ -57,11 +61,18 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     func allocatePart(_ count: Int) -> UnitExtent? {
         guard let found = space.allocatePart(count) else { return nil }
         recordAllocation(found)
+        allocatedChange += count
         return found
     }
 
     /// Lets small objects share a unit that was just allocated, and takes `count` blocks of it.
-    func subdivide(_ unit: UInt32, for count: Int) -> UnitExtent { space.subdivide(unit, for: count) }
+    func subdivide(_ unit: UInt32, for count: Int) -> UnitExtent {
+        allocatedChange += count - StoreLimits.blocksPerUnit
+        return space.subdivide(unit, for: count)
+    }
+
+    @inline(__always)
+    func takeAllocatedChange() -> Int { exchange(&allocatedChange, with: 0) }
 
     /// Queues the batch's freed extents and holes until the commit point covers the batch.
     @inline(__always)
@@ -94,9 +105,11 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
         return space.units.isInUse(block: Int((block - first) % perUnit), of: unit)
     }
 
-    /// Whether the object has an extent for this unit that is not shared and has space for blocks `0 ..< count`.
-    func hasOwnExtent(_ object: CachedObject, _ index: Int, for count: Int) -> Bool {
-        object.unit(index).map { count <= $0.extent.count && !space.units.isShared($0.extent) } ?? false
+    /// Whether all these blocks of a unit can be written in place.
+    func hasSpace(in unit: UnitRecord?, for blocks: UInt16) -> Bool {
+        guard let unit else { return false }
+        guard !unit.isPacked else { return blocksWithoutPlace(blocks, in: unit) == 0 }
+        return blocks >> UInt16(unit.extent.count) == 0 && !space.units.isShared(unit.extent)
     }
 
     // MARK: - Pieces
@@ -131,14 +144,22 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
         return piece
     }
 
-    /// Takes a place for this block of a unit.
-    func allocateLooseBlock(_ block: Int, for object: ObjectID, newUnits: UnitSource) throws(StoreError) -> Piece {
-        let part = try allocateLargestPart(1...1, newUnits)
-        space.markLoose(part)
-        recordAllocation(part)
-        let piece = Piece.loose(part, block: UInt8(block), pool: object.owningPool)
-        totals.add(piece)
-        return piece
+    /// Takes places for these blocks of a unit, in order. They fill gaps first. `newUnits` is called at most once. With a
+    /// pool, each block is a piece, and counts in the pool's `CompressedTotals`.
+    func allocateLoose(_ blocks: UInt16, countedFor pool: PoolID?, newUnits: UnitSource) throws(StoreError) -> [Piece] {
+        var pieces: [Piece] = [], left = blocks
+        while left != 0 {
+            let most = pool == nil ? min(left.nonzeroBitCount, StoreLimits.blocksPerUnit - 1) : 1
+            let isLast = pieces.count >= StoreLimits.maxPartsPerPiece - 1
+            let part = try allocateLargestPart((isLast ? most : 1)...most, newUnits)
+            if part.count == 1 { space.markLoose(part) }
+            recordAllocation(part)
+            let piece = Piece.loose(part, blocks: BlockMask.prefix(Int(part.count), of: left), pool: pool)
+            totals.add(piece)
+            pieces.append(piece)
+            left &= ~piece.capacity
+        }
+        return pieces
     }
 
     private func allocateLargestPart(_ counts: ClosedRange<Int>, _ newUnits: UnitSource)
@@ -146,7 +167,9 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     {
         precondition(hasFormat7, "a piece in format \(conversion.version)")
         for count in counts.reversed() {
-            if let part = space.allocatePart(count, inSparseUnits: fillsSparseUnits) { return part }
+            guard let part = space.allocatePart(count, avoiding: avoidedBlocks) else { continue }
+            allocatedChange += count
+            return part
         }
         return subdivide(try newUnits(1).first, for: counts.upperBound)
     }
@@ -159,9 +182,9 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
         return nil
     }
 
-    /// The number of loose blocks that a write to these blocks of a packed unit would allocate.
-    func newBlocks(toWrite blocks: UInt16, of unit: UnitRecord) -> Int {
-        BlockMask.indices(blocks).count { ownPiece(for: $0, of: unit) == nil }
+    /// Those of the blocks of a packed unit for which a write would allocate loose blocks.
+    func blocksWithoutPlace(_ blocks: UInt16, in unit: UnitRecord) -> UInt16 {
+        BlockMask.indices(blocks).reduce(0) { ownPiece(for: $1, of: unit) == nil ? $0 | 1 << UInt16($1) : $0 }
     }
 
     /// The number of records that use a piece.
@@ -189,6 +212,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
         if conversion.isMapped(extent) { markMapChanged(at: extent) }
         if try space.dropReference(to: extent) == 0 {
             batch.freed.append(extent)
+            allocatedChange -= Int(extent.count)
         } else if !conversion.isMapped(extent) {
             changedSharedExtents.append(extent)
         }
@@ -266,11 +290,14 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
 
     func allowConversion(_ isAllowed: Bool) { conversion.isAllowed = isAllowed }
 
-    /// Lets the store take format 7, as soon as format 6 is complete.
-    func requestFormat7() { conversion.wantsFormat7 = true }
+    /// Lets the store take a later format, as soon as format 6 is complete.
+    func request(format: UInt32) { conversion.wantedVersion = max(conversion.wantedVersion, format) }
 
-    /// Whether records may be packed. A crash can undo the end of the conversion after the version was written.
-    var hasFormat7: Bool { conversion.version == Superblock.newestVersion && conversion.isComplete }
+    /// Whether records may be packed.
+    var hasFormat7: Bool { conversion.hasReached(Superblock.packedVersion) }
+
+    /// Whether the store counts its space, and may have several block files.
+    var hasFormat8: Bool { conversion.hasReached(Superblock.newestVersion) }
 
     /// Records that both superblocks have reached this format version.
     func markWritten(version: UInt32) { conversion.markWritten(version: version) }
@@ -298,13 +325,13 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Grows the device by one step, and waits for that. Returns false if it cannot grow.
     func growNow() -> Bool {
-        guard let size = space.nextSize else { return false }
+        guard let size = space.nextSize, space.failure == nil else { return false }
         do throws(DeviceError) {
             try device.growNow(to: size)
         } catch {
-            space.allocationFailed()
-            return false
+            return handleFailedGrowth(error.code) && growNow()
         }
+        space.allocationSucceeded(ofHoles: false)
         addGrownUnits()
         return true
     }
@@ -329,20 +356,43 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Grows the device before space runs out, so that no write waits for it.
     func preallocateIfDue() {
-        guard space.isGrowthDue, !refill.isActive, !beginFillingHoles() else { return }
-        if let size = space.beginGrowth() { device.grow(to: size, tag: IOTag(.grow, 0)) }
+        guard space.isGrowthDue, !refill.isActive, space.failure?.isOfHoles != true, !beginFillingHoles() else {
+            return
+        }
+        if space.failure == nil { _ = beginGrowth() }
+    }
+
+    private func beginGrowth() -> Bool {
+        guard let size = space.beginGrowth() else { return false }
+        device.grow(to: size, tag: IOTag(.grow, 0))
+        return true
+    }
+
+    /// Repeats a failed allocation. The failure also ends if the file system no longer offers the space.
+    func retryFailedGrowth() {
+        guard let failure = space.failure, !space.isGrowing, !refill.isActive else { return }
+        if !(failure.isOfHoles ? beginFillingHoles() : beginGrowth()) {
+            space.allocationSucceeded(ofHoles: failure.isOfHoles)
+        }
+    }
+
+    /// Returns true if the store can grow in a new file, because the last one has reached the size limit of files.
+    private func handleFailedGrowth(_ code: Int32) -> Bool {
+        if code == EFBIG, hasFormat8, device.beginNextFile() { return true }
+        space.allocationFailed(code, ofHoles: false)
+        return false
     }
 
     func completeGrowth(_ result: Int64) {
         space.endGrowth()
         addGrownUnits()
-        if result < 0 { space.allocationFailed() }
+        if result >= 0 || handleFailedGrowth(Int32(-result)) { space.allocationSucceeded(ofHoles: false) }
     }
 
     // MARK: - Holes
 
     /// Chooses free space to return to the file system. The caller must log a key for each hole.
-    func chooseHoles() -> [UInt32] { space.chooseHoles() }
+    func chooseHoles(keeping spare: UInt64) -> [UInt32] { space.chooseHoles(keeping: spare) }
 
     /// Punches some of the holes that the commit point covers.
     func punchHoles(coveredBy commitPoint: UInt64) {
@@ -370,7 +420,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Handles a device completion. Returns the holes that are free units again; the caller must remove their keys.
     func completeFill(_ tag: IOTag, _ result: Int64) -> [UInt32] {
-        if result < 0 { space.allocationFailed() }
+        if result < 0 { space.allocationFailed(Int32(-result), ofHoles: true) }
         switch refill.recordCompletion(tag, hasFailed: result < 0) {
         case .wait: break
         case .flush(let tag): device.flush(tag: tag)
@@ -385,11 +435,11 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     func fillHolesNow() throws(StoreError) -> [UInt32] {
         refill.abandon()
         var filled: [UInt32] = []
-        for hole in space.holesToFill {
+        for hole in space.holesToFill where space.failure?.isOfHoles != true {
             do throws(DeviceError) {
                 try device.fillNow(at: geometry.holeOffset(of: hole), count: StoreLimits.holeSize)
             } catch {
-                space.allocationFailed()
+                space.allocationFailed(error.code, ofHoles: true)
                 break
             }
             filled.append(hole)
@@ -460,8 +510,8 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
                 try MapPage.forEachExtent(key: key, value: value, claim)
             }
         } else {
-            try metadata.forEach(StoreKeys.unitTag) { _, value throws(WireError) in
-                try UnitRecord(value).forEachExtent { extent throws(WireError) in try claim(extent, 1) }
+            try metadata.forEachUnit { unit, _, _ throws(WireError) in
+                try unit.forEachExtent { extent throws(WireError) in try claim(extent, 1) }
             }
         }
         try restoreLength(units: beyondEnd.reduce(0) { max($0, Int($1.extent.unit) + 1) })

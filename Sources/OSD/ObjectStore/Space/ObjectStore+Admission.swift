@@ -42,7 +42,8 @@ extension ObjectStore {
     /// that replicas which are as full can still follow.
     public func admits(_ transaction: Transaction) -> Bool {
         hasSpace(for: transaction)
-            && (!rewriter.isActive || throttle.takesOverwrites || !estimator.growsPackedUnits(transaction.operations))
+            && (!rewriter.hasCompression || throttle.takesOverwrites
+                || !estimator.growsPackedUnits(transaction.operations))
     }
 
     private func fits(_ transaction: Transaction, leaving units: Int) -> Bool {
@@ -59,6 +60,17 @@ extension ObjectStore {
     public func hasSpace(for change: Overwrite) -> Bool {
         // An overwrite touches two units at most.
         allocator.space.units.free >= 2 + rewriter.reservedUnits || hasSpace(for: change.transaction)
+    }
+
+    /// Whether the transaction overwrites whole units in place, through the journal. Whole units usually go to new
+    /// space, but when the store is full, new space is reserved for other writes. False if this is too much for one
+    /// record.
+    func shouldOverwriteUnitsInPlace(_ transaction: Transaction) -> Bool {
+        guard allocator.space.isFull else { return false }
+        let bytes = transaction.operations.reduce(0) { sum, operation in
+            if case .write(_, _, let data) = operation { sum + data.count } else { sum }
+        }
+        return bytes <= StoreLimits.largestTransaction(journal: superblock.journalLength) / 2
     }
 
     /// Rejects a transaction that could run out of units, before any of it is applied or logged.

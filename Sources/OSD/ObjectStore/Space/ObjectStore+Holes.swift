@@ -7,19 +7,29 @@ import Wire
 /// point covers its key, so replay never accesses the old content. To reuse a hole, the store first allocates its space
 /// durably. Then it removes the key, at the latest in the first record that uses the space.
 ///
-/// Holes are made after a checkpoint, and only from free space that will probably not be used again soon. More space is
+/// Holes are made after a checkpoint and in quiet seconds, and only from free space that will probably not be used again soon. More space is
 /// returned when the file system has none left for the metadata store.
 extension ObjectStore {
     /// Chooses free space to return to the file system. Returns false if there is none.
     @discardableResult
-    func chooseAndLogHoles() -> Bool {
-        let selected = allocator.chooseHoles()
+    func chooseAndLogHoles(keeping spare: UInt64 = 0) -> Bool {
+        let selected = allocator.chooseHoles(keeping: spare)
         guard !selected.isEmpty else { return false }
         logKeyChanges { batch, writer in
             for hole in selected { writer.put(StoreKeys.hole(hole), .empty) }
             batch.holes.append(contentsOf: selected)
         }
         return true
+    }
+
+    /// Makes the next holes, without a checkpoint.
+    func returnFreeSpace() {
+        guard checkpoint == .idle, stopReason == nil else { return }
+        // Holes wait for the commit point, and there may be no later record to advance it.
+        let isWaiting = allocator.space.nextHoleLSN.map { $0 > journal.durableCommitPoint }
+        if isWaiting ?? chooseAndLogHoles(keeping: StoreLimits.minIdleSpareBytes) {
+            requestCommitPoint()
+        }
     }
 
     /// Punches holes only while no record is in flight, because the file system blocks writes during a punch.

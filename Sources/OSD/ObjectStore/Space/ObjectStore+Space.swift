@@ -70,6 +70,9 @@ extension ObjectStore {
     /// How full the store is.
     public var usage: StoreUsage { allocator.space.usage }
 
+    /// The errno with which the store keeps failing to grow; nil if it can grow.
+    public var growthError: Int32? { allocator.space.failure.flatMap { $0.isRepeated ? $0.errno : nil } }
+
     /// How full the store is, in the steps that the cluster acts on.
     public var fullness: StoreFullness { allocator.space.fullness }
 }

@@ -1,5 +1,14 @@
 import Wire
 
+/// Why the store cannot get the space that its file system offers.
+struct GrowthFailure {
+    let errno: Int32
+    /// True if not even holes can be filled.
+    let isOfHoles: Bool
+    /// False after a single attempt, which may only have lost a race for the last free space.
+    let isRepeated: Bool
+}
+
 /// The space of the data region: which units are in use, how the region grows and shrinks, and how full it may get.
 ///
 /// Accessors on the write path are inlined, because a call would copy the whole struct.
@@ -15,7 +24,11 @@ struct Space {
     private let capacity: UInt64
     /// Bytes by which the region grows at a time.
     private let growth: UInt64
-    private var isGrowing = false
+    private(set) var isGrowing = false
+    /// Set from a failed allocation until one succeeds. Meanwhile the space that the file system offers does not count.
+    private(set) var failure: GrowthFailure?
+    /// The free units when the last search for holes found none.
+    private var freeWithoutHoles = 0
 
     /// Bytes of the file system that data may still take.
     private var growable: UInt64 = 0
@@ -60,11 +73,18 @@ struct Space {
         return min(byCapacity, growable) / UInt64(StoreLimits.unitSize) * UInt64(StoreLimits.unitSize)
     }
 
+    /// The part of `remainingGrowth` that can be relied on. If the file cannot grow, its holes may still be filled.
+    @inline(__always)
+    private var offeredGrowth: UInt64 {
+        guard let failure else { return remainingGrowth }
+        return failure.isOfHoles ? 0 : min(remainingGrowth, holeBytes)
+    }
+
     @inline(__always)
     var usage: StoreUsage {
         let unitSize = UInt64(StoreLimits.unitSize)
         let used = UInt64(units.used) * unitSize - holeBytes
-        let total = min(capacity, allocatedBytes + remainingGrowth)
+        let total = min(capacity, allocatedBytes + offeredGrowth)
         return StoreUsage(
             total: total, used: used, available: total > used ? total - used : 0, allocated: allocatedBytes)
     }
@@ -116,8 +136,18 @@ struct Space {
         isFull = fullness == .full
     }
 
-    /// Records a failed allocation. The data region does not grow until the next check of the file system.
-    mutating func allocationFailed() { growable = 0 }
+    /// Records that holes could not be filled, or that the file could not grow.
+    mutating func allocationFailed(_ errno: Int32, ofHoles: Bool) {
+        failure = GrowthFailure(
+            errno: errno, isOfHoles: ofHoles || failure?.isOfHoles == true, isRepeated: failure != nil)
+        isFull = fullness == .full
+    }
+
+    mutating func allocationSucceeded(ofHoles: Bool) {
+        guard failure?.isOfHoles == ofHoles else { return }
+        failure = nil
+        isFull = fullness == .full
+    }
 
     // MARK: Extents
 
@@ -125,8 +155,8 @@ struct Space {
     mutating func allocate(_ wanted: Int) -> (first: UInt32, count: Int)? { units.allocate(wanted) }
 
     /// Allocates a part of `count` blocks in a unit that small objects share; nil if no such unit has space.
-    mutating func allocatePart(_ count: Int, inSparseUnits: Bool = true) -> UnitExtent? {
-        units.allocatePart(count, inSparseUnits: inSparseUnits)
+    mutating func allocatePart(_ count: Int, avoiding sparseBlocks: Int? = nil) -> UnitExtent? {
+        units.allocatePart(count, avoiding: sparseBlocks)
     }
 
     /// Declares a part that is in use to be a loose block.
@@ -236,8 +266,9 @@ struct Space {
     }
 
     /// Chooses ranges of free units to return to the file system. A record must log them before they are punched.
-    mutating func chooseHoles() -> [UInt32] {
-        let keep = Int(2 * growth + allocatedBytes / 8) / StoreLimits.unitSize
+    mutating func chooseHoles(keeping spare: UInt64) -> [UInt32] {
+        let keep =
+            Int(max(spare, 2 * growth + min(allocatedBytes / 8, StoreLimits.maxSpareBytes))) / StoreLimits.unitSize
         var most = (units.free - keep) / StoreLimits.unitsPerHole
         if isMetadataShort {
             // Return enough space for the metadata store, but keep the units that deletions need.
@@ -246,8 +277,10 @@ struct Space {
             most = max(most, min(missing, spare / StoreLimits.unitsPerHole))
         }
         most = min(most, StoreLimits.holesPerCheckpoint)
-        guard most > 0 else { return [] }
+        // The search reads the whole map if the free units are scattered.
+        guard most > 0, units.free != freeWithoutHoles else { return [] }
         let selected = units.takeFreeRanges(atMost: most)
+        freeWithoutHoles = selected.isEmpty ? units.free : 0
         holes.recordChosen(selected)
         return selected
     }
@@ -288,5 +321,6 @@ struct Space {
             holes.markFilled(hole)
             units.release(hole: hole)
         }
+        if !filled.isEmpty { allocationSucceeded(ofHoles: true) }
     }
 }

@@ -18,6 +18,7 @@ final class SpaceEstimator<Device: BlockDevice, Keys: KeyValueStore> {
             units += unitsNeeded(object, from: Int(range.lowerBound), to: Int(range.upperBound), inPlace: true)
             units -= countPackedUnits(of: object, in: range) { unit, blocks in
                 blocks & ~unit.present == 0 && !allocator.isShared(blocks: blocks, of: unit)
+                    && !allocator.hasSpace(in: unit, for: blocks)
             }
         }
         return units * StoreLimits.unitSize
@@ -30,7 +31,7 @@ final class SpaceEstimator<Device: BlockDevice, Keys: KeyValueStore> {
                 let object = try? workingSet.loadObject(id, offset: offset, length: UInt64(data.count))
             else { return false }
             let range = offset..<offset + UInt64(data.count)
-            return countPackedUnits(of: object, in: range) { allocator.newBlocks(toWrite: $1, of: $0) > 0 } > 0
+            return countPackedUnits(of: object, in: range) { !allocator.hasSpace(in: $0, for: $1) } > 0
         }
     }
 
@@ -40,8 +41,7 @@ final class SpaceEstimator<Device: BlockDevice, Keys: KeyValueStore> {
     ) -> Int {
         CachedObject.unitIndices(offset: range.lowerBound, length: UInt64(range.count)).count { index in
             guard let unit = object.unit(index), unit.isPacked else { return false }
-            let start = Int(range.lowerBound) - index * StoreLimits.unitSize
-            return matches(unit, BlockMask.touched(by: max(0, start), min(StoreLimits.unitSize, start + range.count)))
+            return matches(unit, BlockMask.touched(by: Int(range.lowerBound)..<Int(range.upperBound), inUnit: index))
         }
     }
 
@@ -88,14 +88,14 @@ final class SpaceEstimator<Device: BlockDevice, Keys: KeyValueStore> {
         var count = 0
         for index in start / unitSize...(end - 1) / unitSize {
             let isWhole = start <= index * unitSize && end >= (index + 1) * unitSize
-            let blocks = (min(end - index * unitSize, unitSize) + StoreLimits.blockSize - 1) / StoreLimits.blockSize
-            let isOwn = object.map { allocator.hasOwnExtent($0, index, for: blocks) } ?? false
+            let isOwn = allocator.hasSpace(
+                in: object?.unit(index), for: BlockMask.touched(by: start..<end, inUnit: index))
             if !isOwn || (isWhole && !inPlace) { count += 1 }
         }
         return count
     }
 
-    /// How many of these offsets are within a block of a shared or packed unit.
+    /// How many of these offsets are within a block that cannot be written in place.
     private func countSharedEdges(_ id: ObjectID, _ edges: [Int], isCloned: Bool) -> Int {
         edges.count { edge in
             guard edge % StoreLimits.blockSize != 0 else { return false }
@@ -103,7 +103,9 @@ final class SpaceEstimator<Device: BlockDevice, Keys: KeyValueStore> {
                 return isCloned
             }
             guard let unit = object.unit(edge / StoreLimits.unitSize) else { return false }
-            return unit.isPacked || allocator.space.units.isShared(unit.extent)
+            guard unit.isPacked else { return allocator.space.units.isShared(unit.extent) }
+            let block = BlockMask.touched(by: edge..<edge + 1, inUnit: edge / StoreLimits.unitSize)
+            return !allocator.hasSpace(in: unit, for: block & unit.present)
         }
     }
 }

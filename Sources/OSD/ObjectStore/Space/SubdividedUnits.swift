@@ -95,16 +95,16 @@ package struct SubdividedUnits {
 
     // MARK: - Allocation
 
-    /// Allocates `count` adjacent blocks; nil if no subdivided unit has space for them. Without `inSparseUnits`, the
-    /// newest unit is the only sparse one that is used.
-    package mutating func allocate(_ count: Int, inSparseUnits: Bool = true) -> UnitExtent? {
+    /// Allocates `count` adjacent blocks; nil if no subdivided unit has space for them. Of the units that have at most
+    /// `sparseBlocks` in use, only the newest is used.
+    package mutating func allocate(_ count: Int, avoiding sparseBlocks: Int? = nil) -> UnitExtent? {
         for largestGap in count...StoreLimits.blocksPerUnit {
             guard let unit = byLargestGap[largestGap].last,
-                inSparseUnits || usedBlocks(of: unit) ?? 0 > StoreLimits.sparseUnitBlocks
+                sparseBlocks.map({ usedBlocks(of: unit) ?? 0 > $0 }) ?? true
             else { continue }
             return allocate(count, in: unit)
         }
-        guard !inSparseUnits, let newest else { return nil }
+        guard sparseBlocks != nil, let newest else { return nil }
         return allocate(count, in: newest)
     }
 

@@ -39,8 +39,8 @@ struct Units {
     }
 
     /// Allocates a part of `count` blocks in a unit that small objects share; nil if no such unit has space.
-    mutating func allocatePart(_ count: Int, inSparseUnits: Bool) -> UnitExtent? {
-        subdivided.allocate(count, inSparseUnits: inSparseUnits)
+    mutating func allocatePart(_ count: Int, avoiding sparseBlocks: Int?) -> UnitExtent? {
+        subdivided.allocate(count, avoiding: sparseBlocks)
     }
 
     mutating func markLoose(_ part: UnitExtent) { subdivided.markLoose(part) }
@@ -53,6 +53,8 @@ struct Units {
 
     /// The free blocks of all subdivided units.
     var freePartBlocks: Int { subdivided.freeBlocks }
+    /// The blocks of all parts.
+    var usedPartBlocks: Int { subdivided.count * StoreLimits.blocksPerUnit - subdivided.freeBlocks }
     var gapRatio: Double { subdivided.gapRatio }
 
     /// Lets small objects share a unit that was just allocated, and takes a part of it.

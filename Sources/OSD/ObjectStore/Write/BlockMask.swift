@@ -13,6 +13,17 @@ enum BlockMask {
         mask(start / StoreLimits.blockSize, (end + StoreLimits.blockSize - 1) / StoreLimits.blockSize)
     }
 
+    /// The blocks of the unit at `index` that a range of its object touches.
+    static func touched(by range: Range<Int>, inUnit index: Int) -> UInt16 {
+        let base = index * StoreLimits.unitSize
+        return touched(by: max(0, range.lowerBound - base), min(StoreLimits.unitSize, range.upperBound - base))
+    }
+
+    /// The first `count` blocks of a mask.
+    static func prefix(_ count: Int, of mask: UInt16) -> UInt16 {
+        indices(mask).prefix(count).reduce(0) { $0 | 1 << UInt16($1) }
+    }
+
     /// The numbers of the blocks in a mask, in order.
     @inline(__always)
     static func indices(_ mask: UInt16) -> Indices { Indices(rest: mask) }

@@ -22,101 +22,34 @@ extension ObjectStore {
         case .remove(let id):
             try remove(id, batch, &writer)
         case .setAttribute(let id, let name, let value):
-            try findOrCreate(id).record?.set(name, value)
+            try counter.setAttribute(name, of: findOrCreate(id), to: value)
         case .removeAttribute(let id, let name):
             let object = try workingSet.loadObject(id)
             guard object.record?.attribute(name) != nil else { return }
-            object.record?.attributes.removeAll { $0.name == name }
-            markChanged(object)
+            try counter.setAttribute(name, of: object, to: nil)
+            workingSet.markChanged(object)
         case .setOmap(let id, let entries):
-            let object = try findOrCreate(id)
-            object.record?.mayHaveOmap = true
-            let number = object.number
-            for entry in entries {
-                writer.put(
-                    key: { StoreKeys.writeOmap(number, entry.key, into: &$0) }, value: { $0.writeRaw(entry.value) })
-            }
+            try keyEditor.setOmap(entries, of: findOrCreate(id), batch, &writer)
         case .removeOmap(let id, let keys):
-            guard let number = try workingSet.loadObject(id).record?.number else { return }
-            for key in keys { writer.remove(StoreKeys.omap(number, key)) }
+            try keyEditor.removeOmap(keys, of: workingSet.loadObject(id), batch, &writer)
         case .removeOmapRange(let id, let from, let to):
-            guard let record = try workingSet.loadObject(id).record, record.mayHaveOmap else { return }
-            let end = StoreKeys.end(ofPrefix: StoreKeys.omap(record.number, .empty))
-            try removeKeys(
-                from: StoreKeys.omap(record.number, from), to: to.map { StoreKeys.omap(record.number, $0) } ?? end,
-                batch, &writer)
+            try keyEditor.removeOmap(from: from, to: to, of: workingSet.loadObject(id), batch, &writer)
         case .clone(let id, let target):
             try clone(id, to: target, batch, &writer)
         case .cloneRange(let id, let target, let offset, let length, let at):
             try cloneRange(id, to: target, offset: offset, length: length, at: at, batch)
         case .clearOmap(let id):
-            try clearOmap(try workingSet.loadObject(id), batch, &writer)
+            try keyEditor.clearOmap(of: workingSet.loadObject(id), batch, &writer)
         case .setPGKeys(let pg, let entries):
-            for entry in entries { setPGKey(entry, of: pg, &writer) }
+            for entry in entries { keyEditor.setPGKey(entry, of: pg, &writer) }
         case .removePGKeys(let pg, let from, let to):
-            let (lower, upper) = (StoreKeys.group(pg, from), StoreKeys.group(pg, to))
-            try removeKeys(from: lower, to: upper, isLogged: isLogged, batch, &writer)
+            try keyEditor.removePGKeys(from: from, to: to, of: pg, isLogged: isLogged, batch, &writer)
         case .removeGroup(let pg):
-            let prefix = StoreKeys.group(pg, .empty)
-            try removeKeys(from: prefix, to: StoreKeys.end(ofPrefix: prefix), batch, &writer)
+            try keyEditor.removePGKeys(from: .empty, to: nil, of: pg, isLogged: false, batch, &writer)
         }
-    }
-
-    // MARK: - Keys
-
-    func setPGKey(_ entry: KeyValue, of pg: PGID, _ writer: inout KeyBatchWriter) {
-        writer.put(key: { StoreKeys.writePGKey(pg, entry.key, into: &$0) }, value: { $0.writeRaw(entry.value) })
-    }
-
-    /// Adds the transaction's key changes so far to the batch, so that reads within the transaction see them.
-    func publishKeys(_ writer: inout KeyBatchWriter, into batch: Batch) {
-        if writer.count > 0 { metadata.append(writer.take(), to: batch) }
-    }
-
-    /// Removes the keys of the range. A few are removed one by one, which costs the metadata store least. Many are
-    /// removed as a range, so that the size of the log does not depend on their number.
-    ///
-    /// With `isLogged`, the keys are not counted: a write that trims its PG's log must not wait for that.
-    private func removeKeys(
-        from lower: Bytes, to upper: Bytes, isLogged: Bool = false, _ batch: Batch, _ writer: inout KeyBatchWriter
-    ) throws(StoreError) {
-        guard lower < upper else { return }
-        // The range can contain only this one key, so it does not matter whether the key exists.
-        if upper.count == lower.count + 1, upper[lower.count] == 0, upper[0..<lower.count] == lower {
-            return writer.remove(lower)
-        }
-        // The keys of many small ranges could still exceed the transaction's record, for example when an index is
-        // split.
-        let isLarge = batch.keyBytes + writer.count >= StoreLimits.batchTarget(journal: superblock.journalLength)
-        if !isLarge, !isLogged, try !metadata.hasManyStoredKeys(from: lower, to: upper) {
-            publishKeys(&writer, into: batch)
-            var found: [Bytes] = []
-            try metadata.scan(from: lower, to: upper) { key, _ in
-                found.append(key)
-                return found.count <= StoreLimits.keysRemovedSingly
-            }
-            if found.count <= StoreLimits.keysRemovedSingly {
-                for key in found { writer.remove(key) }
-                return
-            }
-        }
-        writer.removeRange(lower, upper)
-    }
-
-    private func clearOmap(_ object: CachedObject, _ batch: Batch, _ writer: inout KeyBatchWriter) throws(StoreError) {
-        guard let record = object.record, record.mayHaveOmap else { return }
-        let prefix = StoreKeys.omap(record.number, .empty)
-        try removeKeys(from: prefix, to: StoreKeys.end(ofPrefix: prefix), batch, &writer)
-        object.record?.mayHaveOmap = false
-        markChanged(object)
     }
 
     // MARK: - Objects
-
-    func markChanged(_ object: CachedObject) {
-        object.recordChanged = true
-        workingSet.recordChange(of: object)
-    }
 
     /// The object, which is created if it does not exist. Its record will be written.
     func findOrCreate(_ id: ObjectID) throws(StoreError) -> CachedObject {
@@ -126,14 +59,15 @@ extension ObjectStore {
             coalescing.restartJobIfAffected(id)
             nextObject += 1
         }
-        markChanged(object)
+        workingSet.markChanged(object)
         return object
     }
 
     /// Adds the keys of all records and units that the transaction has changed, and begins its last direct write.
     func putChangedRecords(_ writer: inout KeyBatchWriter, isRewrite: Bool = false) {
-        if rewriter.isActive, !isRewrite { rewriter.recordChanges(&writer) }
+        if !isRewrite { rewriter.recordChanges(&writer) }
         if !allocator.compressedTotals.isEmpty { allocator.putChangedTotals(of: workingSet.changedObjects, &writer) }
+        counter.putChanges(&writer)
         workingSet.putChangedRecords(&writer)
         allocator.putChangedReferences(&writer)
         if !directWrite.isEmpty, let batch = journal.currentBatch { beginDirectWrite(batch) }
@@ -143,7 +77,7 @@ extension ObjectStore {
         let object = try workingSet.loadObject(id)
         guard let record = object.record else { return }
         try workingSet.loadUnits(of: object)
-        try clearOmap(object, batch, &writer)
+        try keyEditor.clearOmap(of: object, batch, &writer)
         // Also remove the keys of units that earlier operations of this transaction have freed.
         var indices = object.changedUnits.filter { object.unit($0) == nil }
         for index in 0..<object.unitCount {
@@ -155,6 +89,7 @@ extension ObjectStore {
         if allocator.conversion.hasNewVersion, id.snap != .head { coalescing.schedule(after: object, &writer) }
         coalescing.restartJobIfAffected(id)
         rewriter.recordRemoval(of: object, units: indices, &writer)
+        indices.removeAll { record.slot(ofUnit: $0) != nil }
         if indices.count > StoreLimits.keysRemovedSingly {
             // One transaction may remove thousands of large objects, and one record must hold it.
             writer.removeRange(StoreKeys.unit(record.number, 0), StoreKeys.unit(record.number, .max))
@@ -174,7 +109,7 @@ extension ObjectStore {
         let object = try findOrCreate(id)
         let before = object.record?.size ?? 0
         if size < before { try zero(object, from: size, to: before, batch) }
-        object.record?.size = size
+        try counter.setSize(of: object, to: size)
     }
 
     /// Makes `start ..< end` read as zeros. Whole blocks are freed, parts of blocks are merged. The bytes from the
@@ -231,13 +166,13 @@ extension ObjectStore {
             let within = at % unitSize
             var whole = within == 0 ? (data.count - done) / unitSize : 0
             if isOverwritingUnits, whole > 0 {
-                whole = allocator.hasOwnExtent(object, at / unitSize, for: StoreLimits.blocksPerUnit) ? 0 : 1
+                whole = allocator.hasSpace(in: object.unit(at / unitSize), for: .max) ? 0 : 1
             }
             let isPrepared = recoveryCompressor.hasSelectedUnits, index = at / unitSize
             let count = whole > 0 && !isPrepared ? whole * unitSize : min(unitSize - within, data.count - done)
             defer { done += count }
             let form = isPrepared ? recoveryCompressor.take(count, of: object, index, replacesUnit: whole > 0) : nil
-            if let form, rewriter.tracks(object.id), try write(form, to: object, index, batch) { continue }
+            if let form, rewriter.compresses(object.id), try write(form, to: object, index, batch) { continue }
             if whole > 0 {
                 try writeUnits(object, index, data[done..<done + count], batch)
             } else {
@@ -246,7 +181,7 @@ extension ObjectStore {
             }
         }
         let end = offset + UInt64(data.count)
-        if end > object.record?.size ?? 0 { object.record?.size = end }
+        if end > object.record?.size ?? 0 { try counter.setSize(of: object, to: end) }
     }
 
     /// Writes whole units directly to new space. The units that held the range before are freed.
@@ -294,7 +229,9 @@ extension ObjectStore {
     {
         var unit: UnitRecord
         let needed = (start + data.count + StoreLimits.blockSize - 1) / StoreLimits.blockSize
-        if let found = object.unit(index) {
+        if !looseUnits.isEmpty, let packed = packedForColdWrite(object, index) {
+            unit = packed
+        } else if let found = object.unit(index) {
             unit = found
             if needed > unit.extent.count || allocator.space.units.isShared(unit.extent) {
                 let whole = BlockMask.covered(by: start, start + data.count)
@@ -303,6 +240,7 @@ extension ObjectStore {
         } else {
             unit = UnitRecord(extent: try allocateExtent(for: object, index, blocks: needed))
         }
+        if unit.isPacked { try reserve(BlockMask.touched(by: start, start + data.count), in: &unit, of: object) }
         var done = 0
         while done < data.count {
             let block = (start + done) / StoreLimits.blockSize

@@ -15,6 +15,7 @@ extension ObjectStore {
     /// Makes `target` a clone of the object.
     func clone(_ id: ObjectID, to target: ObjectID, _ batch: Batch, _ writer: inout KeyBatchWriter) throws(StoreError) {
         guard id != target else { return }
+        try requireCountable(cloneOf: id, to: target)
         let source = try workingSet.loadObject(id)
         guard let record = source.record else { return try remove(target, batch, &writer) }
         try workingSet.loadUnits(of: source)
@@ -23,16 +24,8 @@ extension ObjectStore {
         let number = copy.number
         copy.record?.size = record.size
         copy.record?.attributes = record.attributes
-        if record.mayHaveOmap {
-            copy.record?.mayHaveOmap = true
-            publishKeys(&writer, into: batch)
-            let prefix = StoreKeys.omap(record.number, .empty)
-            for entry in try metadata.entries(
-                from: prefix, to: StoreKeys.end(ofPrefix: prefix), prefix: StoreKeys.omapPrefixLength, limit: .max)
-            {
-                writer.put(StoreKeys.omap(number, entry.key), entry.value)
-            }
-        }
+        copy.countChange.add(copy.dataCount(ofUnits: []))
+        try keyEditor.copyOmap(of: source, to: copy, batch, &writer)
         for index in (0..<source.unitCount).reversed() {
             guard let unit = source.unit(index) else { continue }
             copy.setUnit(index, try share(unit, of: record.number, index, with: number, index))
@@ -43,6 +36,7 @@ extension ObjectStore {
     func cloneRange(
         _ id: ObjectID, to target: ObjectID, offset: UInt64, length: UInt64, at: UInt64, _ batch: Batch
     ) throws(StoreError) {
+        try requireCountable(cloneOf: id, to: target)
         let source = try workingSet.loadObject(id)
         guard let record = source.record else { return }
         try workingSet.loadUnits(of: source)
@@ -65,7 +59,13 @@ extension ObjectStore {
             next = stop
         }
         for unit in held { try allocator.release(unit, batch) }
-        if last > copy.record?.size ?? 0 { copy.record?.size = last }
+        if last > copy.record?.size ?? 0 { try counter.setSize(of: copy, to: last) }
+    }
+
+    /// An extent is counted for one PG. So in format 8, only versions of one object can share it.
+    private func requireCountable(cloneOf id: ObjectID, to target: ObjectID) throws(StoreError) {
+        guard allocator.hasFormat8, !id.isSameObject(as: target) else { return }
+        throw StoreError(.failed, "\(target) cannot be a clone of \(id), which is another object")
     }
 
     /// Clones the part of the range that falls into one unit of `copy`. The unit is shared if that part is the whole
@@ -115,13 +115,7 @@ extension ObjectStore {
     {
         try unit.forEachExtent { extent throws(StoreError) in try allocator.addReference(extent) }
         ownCounters.sharedUnits += 1
-        var shared = unit
-        for block in 0..<StoreLimits.blocksPerUnit where unit.has(block) {
-            shared.checksums[block] ^=
-                UnitRecord.seed(object: owner, block: UnitRecord.blockNumber(index, block))
-                ^ UnitRecord.seed(object: other, block: UnitRecord.blockNumber(otherIndex, block))
-        }
-        return shared
+        return unit.reseeded(from: owner, index, to: other, otherIndex)
     }
 
     /// Gives the object a unit that is not shared and has space for blocks `0 ..< needed`. The blocks `keeping` are

@@ -15,9 +15,9 @@ extension ObjectStore {
             let batch = journal.currentOrNewBatch(nextObject: nextObject)
             let object = try findOrCreate(change.object)
             try write(object, offset: change.offset, data: change.data, to: batch)
-            if let other = change.otherAttribute { object.record?.set(other.name, other.value) }
-            object.record?.set(change.attribute.name, change.attribute.value)
-            setPGKey(change.logEntry, of: change.group, &keyWriter)
+            if let other = change.otherAttribute { try counter.setAttribute(other.name, of: object, to: other.value) }
+            try counter.setAttribute(change.attribute.name, of: object, to: change.attribute.value)
+            keyEditor.setPGKey(change.logEntry, of: change.group, &keyWriter)
             return batch
         }
     }

@@ -17,14 +17,12 @@ extension ObjectStore {
     func relocate(
         _ index: Int, of users: [PieceUser], toPlain plain: UnsafeRawBufferPointer, blocks: UInt16, _ batch: Batch
     ) throws(StoreError) {
-        var rest = plain[...], left = blocks
-        while left != 0 {
-            let whole: Piece? = try blocks == .max ? .extent(UnitExtent(unit: allocateUnits(1).first)) : nil
-            let block = left.trailingZeroBitCount
-            let piece = if let whole { whole } else { try allocateLooseBlock(block, for: users[0].object) }
-            let checksums = fill(piece.firstExtent, from: &rest, batch)
-            try relocate(index, of: users, to: piece, checksums: checksums, batch)
-            left &= ~piece.capacity
+        let pieces: [Piece] =
+            try blocks == .max
+            ? [.extent(UnitExtent(unit: allocateUnits(1).first))] : allocateLoose(blocks, for: users[0].object)
+        var rest = plain[...]
+        for piece in pieces {
+            try relocate(index, of: users, to: piece, checksums: fill(piece.firstExtent, from: &rest, batch), batch)
         }
     }
 
@@ -38,12 +36,29 @@ extension ObjectStore {
         try store(&unit, in: object, index, batch)
     }
 
-    /// Gives a block of a packed unit a place that no other record uses.
+    /// Adds empty layers to a packed unit, for those of the blocks that cannot be written in place.
+    func reserve(_ blocks: UInt16, in unit: inout UnitRecord, of object: CachedObject) throws(StoreError) {
+        for piece in try allocateLoose(allocator.blocksWithoutPlace(blocks, in: unit), for: object) {
+            unit.place(0, in: piece)
+        }
+    }
+
+    /// Moves a block of a packed unit to a place that no other record uses. The caller then writes it.
     func makeWritable(_ block: Int, of unit: inout UnitRecord, in object: CachedObject) throws(StoreError) {
-        let own = allocator.ownPiece(for: block, of: unit)
-        guard own != unit.piece(of: block) else { return }
-        let piece = if let own { own } else { try allocateLooseBlock(block, for: object) }
-        unit.place(1 << UInt16(block), in: piece)
+        try reserve(1 << UInt16(block), in: &unit, of: object)
+        guard let own = allocator.ownPiece(for: block, of: unit) else {
+            preconditionFailure("block \(block) has no place")
+        }
+        if own != unit.piece(of: block) { unit.place(1 << UInt16(block), in: own) }
+    }
+
+    /// The unit as a packed record, if a few blocks of a cold transaction would otherwise take a whole unit.
+    func packedForColdWrite(_ object: CachedObject, _ index: Int) -> UnitRecord? {
+        guard looseUnits.contains(index), object.record?.size ?? 0 > StoreLimits.maxSmallObjectBytes else { return nil }
+        guard var unit = object.unit(index) else { return UnitRecord(extent: .absent) }
+        guard !unit.extent.isPart, allocator.space.units.isShared(unit.extent) else { return nil }
+        unit.makePacked()
+        return unit
     }
 
     /// The users take over a new piece, whose blocks have these checksums.
@@ -66,9 +81,12 @@ extension ObjectStore {
         try allocator.release(piece, batch)
     }
 
-    private func allocateLooseBlock(_ block: Int, for object: CachedObject) throws(StoreError) -> Piece {
-        ownCounters.looseBlocks += 1
-        return try allocator.allocateLooseBlock(block, for: object.id, newUnits: allocateUnits)
+    private func allocateLoose(_ blocks: UInt16, for object: CachedObject) throws(StoreError) -> [Piece] {
+        guard blocks != 0 else { return [] }
+        ownCounters.looseBlocks += UInt64(blocks.nonzeroBitCount)
+        let isCounted = !allocator.hasFormat8 || rewriter.hasPolicy(object.id)
+        return try allocator.allocateLoose(
+            blocks, countedFor: isCounted ? object.id.owningPool : nil, newUnits: allocateUnits)
     }
 
     private func writePiece(_ data: CompressedBlocks, for id: ObjectID, _ batch: Batch) throws(StoreError) -> Piece {

@@ -31,8 +31,8 @@ struct VersionBytes {
     }
 }
 
-/// How many objects a PG has, and their bytes. The primary counts them in the background when it begins to serve,
-/// and updates the count with every write from then on.
+/// How many objects a PG has, and their sizes, for a store that does not count its space. The primary counts them in the
+/// background when it begins to serve, and updates the count with every write from then on.
 struct ObjectTotals {
     private var objects: UInt64 = 0
     private var bytes = VersionBytes()
@@ -57,6 +57,9 @@ struct ObjectTotals {
         return (objects, bytes)
     }
 
+    /// True while `reported` is the beginning of a first count.
+    var isPartial: Bool { !isDone && last == nil }
+
     /// True if the object has been counted, so that a change to it must update the totals.
     func hasCounted(_ object: ObjectID) -> Bool { isDone || cursor.map { object <= $0 } ?? false }
 
@@ -80,7 +83,7 @@ struct ObjectTotals {
     }
 }
 
-/// Counts the objects of the PG, in steps between other work.
+/// Takes the counts of the PG from the store. Until that has any, it counts the objects in steps between other work.
 final class ObjectCounter<Host: PGHost>: PGComponent<Host> {
     /// The size of the PG, as far as the primary has counted.
     private(set) var totals = ObjectTotals()
@@ -97,12 +100,30 @@ final class ObjectCounter<Host: PGHost>: PGComponent<Host> {
 
     /// Starts a new count, in steps.
     func startCountingObjects() {
+        guard host.space(in: range) == nil else { return reset() }
         totals = ObjectTotals(after: totals)
         host.requestScrubStep(for: slot, isUrgent: false)
     }
 
+    /// The counts to report. They are zero and partial until the PG is activated.
+    var reported: (objects: UInt64, bytes: VersionBytes, details: CountDetails) {
+        var details = CountDetails(bits: UInt8(range.bits))
+        details.missing = UInt64(missing.count)
+        guard isActivated, let count = host.space(in: range) else {
+            details.isPartial = !isActivated || totals.isPartial
+            return isActivated
+                ? (totals.reported.objects, totals.reported.bytes, details) : (0, VersionBytes(), details)
+        }
+        details.isMeasured = true
+        details.allocatedBytes = UInt64(clamping: count.allocated)
+        (details.metadataBytes, details.omapBytes) = (UInt64(clamping: count.metadata), UInt64(clamping: count.omap))
+        let (data, coded) = (UInt64(clamping: count.data), UInt64(clamping: count.coded))
+        let bytes = VersionBytes(whole: data, replicated: data - min(data, coded), coded: coded)
+        return (UInt64(clamping: count.objects), bytes, details)
+    }
+
     func continueCountingObjects() {
-        guard isActivated, !totals.isDone else { return }
+        guard isActivated, !totals.isDone, host.space(in: range) == nil else { return }
         if !snapIndex.isEmpty || isErasureCoded {
             countVersions()
         } else {

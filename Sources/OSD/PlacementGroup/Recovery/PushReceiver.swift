@@ -45,13 +45,13 @@ final class PushReceiver<Host: PGHost>: PGComponent<Host>, ChangesCopy, UsesKeep
         if let head = replacedHead(by: part) { steps += copy.discardOutdated(head) }
         guard !part.isLast else {
             steps += copy.clearMissing(object)
-            keeper.commit(Transaction(steps), .objectStored(object, part.version, interval: interval, from: osd))
+            keeper.commit(Transaction(cold: steps), .objectStored(object, part.version, interval: interval, from: osd))
             if part.exists, object.snap != .head, !part.keepsData { sharing.restore(from: object, in: range) }
             return
         }
         if part.isFirst { steps += copy.beginIncomingPush(of: object, need: part.version, taking: space) }
         copy.continueIncomingPush(of: object, taking: part.pieces.reduce(0) { $0 + $1.written })
-        keeper.commit(Transaction(steps), .partStored(object, interval: interval, from: osd))
+        keeper.commit(Transaction(cold: steps), .partStored(object, interval: interval, from: osd))
     }
 
     // MARK: Checks

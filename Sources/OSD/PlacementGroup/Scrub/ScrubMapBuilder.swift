@@ -7,6 +7,8 @@ import Wire
 /// Only this type changes them. It has no side effects: the PG asks for the next step, and reports what it read.
 struct ScrubMapBuilder {
     private var all: [ScrubMap] = []
+    /// The `verified` of the last scrub map, for one that continues it.
+    private var lastVerified: ObjectID?
 
     /// A scrub map: the state of some objects on this member.
     struct ScrubMap {
@@ -26,8 +28,10 @@ struct ScrubMapBuilder {
         fileprivate var offset: UInt64 = 0
         fileprivate var checksum: UInt32 = 0
         fileprivate var isUnreadable = false
-        /// True while a read is under way.
-        fileprivate var isReading = false
+        /// The previous object, if all its data was readable.
+        fileprivate var verified: ObjectID?
+        /// The read that is under way.
+        fileprivate var reading: Read?
 
         init(
             to requester: OSDID, serial: UInt32, isDeep: Bool, number: UInt32, objects: [ObjectID], through: ObjectID?
@@ -40,7 +44,8 @@ struct ScrubMapBuilder {
             guard entries.count < objects.count else { return .finish }
             let object = objects[entries.count]
             guard isOmapDone else { return .omap(object, after: omapAfter) }
-            return isDeep && !isUnreadable ? .data(object, offset: offset) : .attributes(object)
+            guard isDeep, !isUnreadable else { return .attributes(object) }
+            return .data(object, offset: offset, after: verified?.isSameObject(as: object) == true ? verified : nil)
         }
     }
 
@@ -48,16 +53,23 @@ struct ScrubMapBuilder {
     enum Step {
         /// Omap entries after a key.
         case omap(ObjectID, after: Bytes)
-        /// Data from an offset on. If the object ends before that offset, its attributes are next.
-        case data(ObjectID, offset: UInt64)
+        /// Data from an offset on. If the object ends before that offset, its attributes are next. The blocks that
+        /// it shares with the version `after` have just been read.
+        case data(ObjectID, offset: UInt64, after: ObjectID?)
         /// The attributes and the size.
         case attributes(ObjectID)
         /// The scrub map is complete.
         case finish
     }
 
-    /// Starts building a scrub map. A repeated request restarts it, because the reply may have been lost.
-    mutating func begin(_ scrubMap: ScrubMap) {
+    /// What a read returns.
+    enum Read { case data, checksums }
+
+    /// Starts building a scrub map of the objects after `previous`. A repeated request restarts it, because the reply may have
+    /// been lost.
+    mutating func begin(_ scrubMap: ScrubMap, after previous: ObjectID?) {
+        var scrubMap = scrubMap
+        if previous == lastVerified { scrubMap.verified = previous }
         all.removeAll { $0.requester == scrubMap.requester && $0.serial == scrubMap.serial }
         if all.count >= 2 * ScrubLimits.windows { all.removeFirst() }
         all.append(scrubMap)
@@ -67,10 +79,14 @@ struct ScrubMapBuilder {
     func nextStep(of number: UInt32) -> Step? { index(of: number).map { all[$0].step } }
 
     /// The scrub maps that wait for another turn of the OSD's event loop.
-    var waiting: [UInt32] { all.filter { !$0.isReading }.map(\.number) }
+    var waiting: [UInt32] { all.filter { $0.reading == nil }.map(\.number) }
 
     /// Removes and returns a complete scrub map.
-    mutating func finish(_ number: UInt32) -> ScrubMap? { index(of: number).map { all.remove(at: $0) } }
+    mutating func finish(_ number: UInt32) -> ScrubMap? {
+        guard let index = index(of: number) else { return nil }
+        lastVerified = all[index].verified
+        return all.remove(at: index)
+    }
 
     private func index(of number: UInt32) -> Int? { all.firstIndex { $0.number == number } }
 
@@ -83,15 +99,19 @@ struct ScrubMapBuilder {
         all[index].isOmapDone = !page.isCut
     }
 
-    mutating func beginReading(for number: UInt32) {
-        if let index = index(of: number) { all[index].isReading = true }
+    mutating func beginReading(_ read: Read, for number: UInt32) {
+        if let index = index(of: number) { all[index].reading = read }
     }
 
     /// Adds the result of a data read. False if the scrub map was abandoned.
     mutating func add(_ outcome: ReadOutcome, to number: UInt32) -> Bool {
         guard let index = index(of: number) else { return false }
-        all[index].isReading = false
+        let read = all[index].reading.take()
         switch outcome {
+        case .data(let result) where read == .checksums && !result.isEmpty:
+            let blocks = VerifiedBlocks(result)
+            all[index].checksum = blocks.checksum(after: all[index].checksum)
+            all[index].offset += UInt64(blocks.count * VerifiedBlocks.blockSize)
         case .data(let data):
             all[index].checksum = Checksum.crc32c(data, after: all[index].checksum)
             // If the object has become shorter, there is nothing more to read.
@@ -115,6 +135,7 @@ struct ScrubMapBuilder {
                 object: all[index].objects[all[index].entries.count], size: size, info: info,
                 found: MetadataDigests(attributes: MetadataDigest.of(attributes), omap: all[index].omapDigest),
                 data: hasData ? all[index].checksum : nil, isUnreadable: all[index].isUnreadable))
+        all[index].verified = hasData ? all[index].entries.last?.object : nil
         (all[index].omapAfter, all[index].omapDigest) = (.empty, 0)
         (all[index].isOmapDone, all[index].isUnreadable) = (false, false)
         (all[index].offset, all[index].checksum) = (0, 0)

@@ -11,10 +11,11 @@ final class ScrubMapReader<Host: PGHost>: PGComponent<Host>, UsesReader, UsesScr
     /// Starts building a scrub map for the primary.
     func build(serial: UInt32, _ window: ScrubWindow, isDeep: Bool, for requester: OSDID) {
         var objects: [ObjectID] = []
-        var through: ObjectID?
+        var (previous, through): (ObjectID?, ObjectID?)
         switch window {
         case .object(let object): if host.size(of: object) != nil { objects = [object] }
         case .range(let after, _):
+            previous = after
             objects = host.objects(in: range, after: after, limit: ScrubLimits.entries)
             if objects.count == ScrubLimits.entries { through = objects.last }
             objects.removeAll { !window.contains($0) }
@@ -30,7 +31,8 @@ final class ScrubMapReader<Host: PGHost>: PGComponent<Host>, UsesReader, UsesScr
         let number = nextSerial()
         scrubMaps.begin(
             ScrubMapBuilder.ScrubMap(
-                to: requester, serial: serial, isDeep: isDeep, number: number, objects: objects, through: through))
+                to: requester, serial: serial, isDeep: isDeep, number: number, objects: objects, through: through),
+            after: previous)
         continueScrubMap(number)
     }
 
@@ -45,11 +47,9 @@ final class ScrubMapReader<Host: PGHost>: PGComponent<Host>, UsesReader, UsesScr
                 scrubMaps.add(page, to: number)
                 // A partial page is enough for this turn, even if it has few entries.
                 budget = page.isCut ? 0 : budget - page.entries.count
-            case .data(let object, let offset) where offset < host.size(of: object) ?? 0:
-                scrubMaps.beginReading(for: number)
-                let read = reader.registerRead(PendingRead(purpose: .scrub(number)))
-                return host.read(object, offset: offset, length: ScrubLimits.readSize, number: read, for: slot)
-            case .data(let object, _):
+            case .data(let object, let offset, let verified) where offset < host.size(of: object) ?? 0:
+                return read(object, from: offset, after: verified, for: number)
+            case .data(let object, _, _):
                 sharing.restore(of: object)
                 fallthrough
             case .attributes(let object):
@@ -57,6 +57,19 @@ final class ScrubMapReader<Host: PGHost>: PGComponent<Host>, UsesReader, UsesScr
             case .finish: return sendScrubMap(number)
             }
         }
+    }
+
+    /// The digest of a later version follows from the checksums of its whole blocks. Only its own blocks are read.
+    private func read(_ object: ObjectID, from offset: UInt64, after verified: ObjectID?, for number: UInt32) {
+        let read = reader.registerRead(PendingRead(purpose: .scrub(number)))
+        let whole = Int((host.size(of: object) ?? 0) / PGLimits.blockSize * PGLimits.blockSize) - Int(offset)
+        guard let verified, whole > 0, offset % PGLimits.blockSize == 0 else {
+            scrubMaps.beginReading(.data, for: number)
+            return host.read(object, offset: offset, length: ScrubLimits.readSize, number: read, for: slot)
+        }
+        scrubMaps.beginReading(.checksums, for: number)
+        host.verify(
+            object, offset: offset, length: min(whole, ScrubLimits.readSize), after: verified, number: read, for: slot)
     }
 
     func readCompleted(_ number: UInt32, _ outcome: ReadOutcome) {

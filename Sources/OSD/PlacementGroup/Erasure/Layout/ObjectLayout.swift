@@ -124,7 +124,8 @@ package struct ObjectLayout: Hashable, Sendable {
     }
 }
 
-/// The stored form. It is one attribute, and continues in a second if it is longer than an attribute may be.
+/// The stored form. It is one attribute, and continues in a second if it is longer than an attribute may be. Stores
+/// read it too; see `VersionAttributes`.
 ///
 /// | bytes | field |
 /// |---|---|
@@ -137,8 +138,8 @@ package struct ObjectLayout: Hashable, Sendable {
 /// | 4 + 8n, three times | bitmaps: coded blocks, stale chunks, own stripes |
 /// | 4 + 2n | the block in each slot; 0xffff for a free slot |
 extension ObjectLayout {
-    package static var attribute: Name { "_layout" }
-    static var continuation: Name { "_layout.1" }
+    package static var attribute: Name { VersionAttributes.layout }
+    static var continuation: Name { VersionAttributes.layoutContinuation }
 
     /// Decodes the layout of an object with these attributes; nil for a plain object.
     package init?(attribute: (Name) -> Bytes?) throws(WireError) {

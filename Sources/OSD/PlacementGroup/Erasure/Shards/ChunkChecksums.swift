@@ -69,6 +69,15 @@ package struct ChunkChecksums: Hashable, Sendable {
         }
     }
 
+    /// Like `matches`, for the checksums of the data's blocks.
+    func matches(_ blocks: VerifiedBlocks, stripes: Range<Int>, at position: Int) -> Bool {
+        let count = chunkSize / VerifiedBlocks.blockSize
+        return stripes.enumerated().allSatisfy { index, stripe in
+            blocks.checksum(of: index * count..<(index + 1) * count).map { max(1, $0) } ?? 0
+                == sum(ofStripe: stripe, at: position)
+        }
+    }
+
     package init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
         self = try reader.versioned("chunk checksums", supported: 2) { r, version throws(WireError) in

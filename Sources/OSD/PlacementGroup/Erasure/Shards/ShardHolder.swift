@@ -37,6 +37,8 @@ public final class ShardHolder<Host: ShardHolderHost> {
         var shard: ShardID
         /// For a `check`: the checksums, and the stripes that are being read.
         var progress: (table: ChunkChecksums, stripes: Range<Int>)?
+        /// For a `check`: the shard whose blocks are not read again.
+        var verified: ShardID?
         /// True if the shard was removed or replaced meanwhile.
         var isInvalidated = false
     }
@@ -49,6 +51,9 @@ public final class ShardHolder<Host: ShardHolderHost> {
     /// For each transaction in progress, the replies that wait until it is durable.
     private var commits: Deque<[(Job, ShardReply)]> = []
     private var reads: [UInt32: Read] = [:]
+    /// The checks of data that wait for another one of the same object, in order.
+    private var waitingChecks: [Read] = []
+    private var verified = VerifiedShards()
     private var lastRead: UInt32 = 0
     /// The ID that is reserved for loads by queued jobs. Reads never use this ID.
     private static var queueLoad: UInt32 { 0 }
@@ -61,6 +66,9 @@ public final class ShardHolder<Host: ShardHolderHost> {
     public func received(_ request: ShardRequest, number: UInt32, in pg: PGID, interval: Epoch, from primary: OSDID) {
         let job = Job(request: request, number: number, pg: pg, interval: interval, primary: primary)
         switch request {
+        case .check(let shard, readsData: true):
+            waitingChecks.append(Read(job: job, shard: shard))
+            beginWaitingChecks()
         case .get(let shard, _, _), .check(let shard, _):
             beginRead(Read(job: job, shard: shard))
         default:
@@ -77,6 +85,7 @@ public final class ShardHolder<Host: ShardHolderHost> {
     public func loadCompleted(_ number: UInt32) {
         guard number != Self.queueLoad else { return continueQueue() }
         if let read = reads.removeValue(forKey: number) { beginRead(Read(job: read.job, shard: read.shard)) }
+        beginWaitingChecks()
     }
 
     /// Removes shards of a pool that was deleted.
@@ -233,6 +242,17 @@ public final class ShardHolder<Host: ShardHolderHost> {
         return lastRead
     }
 
+    private func beginWaitingChecks() {
+        func isChecked(_ object: ObjectID) -> Bool {
+            reads.values.contains {
+                if case .check(_, true) = $0.job.request { $0.shard.object == object } else { false }
+            }
+        }
+        while let next = waitingChecks.firstIndex(where: { !isChecked($0.shard.object) }) {
+            beginRead(waitingChecks.remove(at: next))
+        }
+    }
+
     private func beginRead(_ read: Read) {
         guard host.range(of: read.job.pg, in: read.job.interval)?.contains(read.shard.object) == true else { return }
         let (stored, number) = (read.shard.stored, registerRead(read))
@@ -249,15 +269,22 @@ public final class ShardHolder<Host: ShardHolderHost> {
 
     private func continueCheck(_ read: Read, _ table: ChunkChecksums, from stripe: Int) {
         guard case .check(_, readsData: true) = read.job.request, stripe < table.stripeCount else {
-            if stripe > 0 { restoreSharing(of: read.shard, table, for: read.job, withNewer: false) }
+            if stripe > 0 {
+                verified.add(read.shard)
+                restoreSharing(of: read.shard, table, for: read.job, withNewer: false)
+            }
             // A shard that was just rebuilt must be durable before it is reported.
             return sendWhenDurable(.checksums(table.encoded), for: read.job)
         }
         let stripes = stripe..<min(table.stripeCount, stripe + max(1, ScrubLimits.readSize / table.chunkSize))
+        let older = table.chunkSize % VerifiedBlocks.blockSize == 0 ? verified.predecessor(of: read.shard) : nil
+        let number = registerRead(Read(job: read.job, shard: read.shard, progress: (table, stripes), verified: older))
         // A shorter read would be answered from the cache, and miss a bad sector.
-        host.read(
-            read.shard.stored, offset: UInt64(stripe * table.chunkSize), length: ScrubLimits.readSize,
-            number: registerRead(Read(job: read.job, shard: read.shard, progress: (table, stripes))), for: .shardHolder)
+        let (stored, offset, length) = (read.shard.stored, UInt64(stripe * table.chunkSize), ScrubLimits.readSize)
+        guard let older else {
+            return host.read(stored, offset: offset, length: length, number: number, for: .shardHolder)
+        }
+        host.verify(stored, offset: offset, length: length, after: older.stored, number: number, for: .shardHolder)
     }
 
     /// Deduplicates a shard's chunks against the object's other bases, nearest first. Checksums select the candidates,
@@ -281,13 +308,20 @@ public final class ShardHolder<Host: ShardHolderHost> {
 
     public func readCompleted(_ number: UInt32, _ outcome: ReadOutcome) {
         guard let read = reads.removeValue(forKey: number) else { return }
+        defer { beginWaitingChecks() }
         guard !read.isInvalidated else { return beginRead(Read(job: read.job, shard: read.shard)) }
-        guard case .data(let data) = outcome else { return send(.unreadable, for: read.job) }
+        guard case .data(let data) = outcome else { return reportUnreadable(read) }
         guard let (table, stripes) = read.progress else { return send(.data(data), for: read.job) }
-        guard table.matches(data, stripes: stripes, at: read.shard.position) else {
-            return send(.unreadable, for: read.job)
-        }
-        continueCheck(read, table, from: stripes.upperBound)
+        let matches =
+            read.verified == nil
+            ? table.matches(data, stripes: stripes, at: read.shard.position)
+            : table.matches(VerifiedBlocks(data), stripes: stripes, at: read.shard.position)
+        matches ? continueCheck(read, table, from: stripes.upperBound) : reportUnreadable(read)
+    }
+
+    private func reportUnreadable(_ read: Read) {
+        verified.forget(read.shard.object)
+        send(.unreadable, for: read.job)
     }
 
     // MARK: Replies
