@@ -26,6 +26,7 @@ package struct OSDTracker {
     }
 
     package private(set) var reports: [OSDID: Report] = [:]
+    package private(set) var space = SpaceTracker()
     package var slowOSDs = SlowOSDDetector()
     package var links = LinkTable()
     /// Since when the OSDs that are still in have been down.
@@ -99,6 +100,7 @@ package struct OSDTracker {
             report.pools[pool, default: .init()].writes.addSample(traffic.writes, traffic.writtenBytes, now: now)
         }
         reports[statistics.id] = report
+        space.record(statistics)
         if statistics.isWhole { awaited.remove(statistics.id) }
     }
 
@@ -106,6 +108,7 @@ package struct OSDTracker {
     package mutating func handleMapChange(_ changed: [OSDID], from before: OSDMap, to after: OSDMap) {
         slowOSDs.handleMapChange(changed, to: after)
         links.handleMapChange(changed, from: before, to: after)
+        space.handleMapChange(changed, from: before, to: after)
         for id in changed where before.incarnation(of: id) != after.incarnation(of: id) {
             reports[id] = nil
             awaited.remove(id)

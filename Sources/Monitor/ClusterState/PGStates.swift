@@ -54,6 +54,16 @@ package struct PGStates {
         zip(pool.groups, pgs.pgs[pool.id] ?? []).compactMap(report)
     }
 
+    /// The best known counts of each PG of a pool, and whether they are current and complete.
+    package func counts(of pool: Pool) -> [(counts: PGStatistics.Counts, isCurrent: Bool)] {
+        zip(pool.groups, pgs.pgs[pool.id] ?? []).map { id, pg in
+            let reported = report(of: id, pg)?.counts
+            if let reported, reported.details == nil { return (reported, true) }
+            let known = watch.space.counts(of: id, bits: pg.bits) ?? reported
+            return (known ?? PGStatistics.Counts(), reported?.details?.isPartial == false)
+        }
+    }
+
     /// For each set of OSDs, the number of PGs that it serves or should hold. While one of these OSDs is down, PGs that
     /// may lack its data count too.
     package func counts(needing sets: [[OSDID]]) -> [Int] {

@@ -87,8 +87,10 @@ package struct Autoscaler {
         let capacity = osds.reduce(UInt64(0)) { $0 &+ (view.watch.reports[$1]?.statistics.capacity ?? 0) }
         let contents = view.contents(of: pool)
         // The holes of erasure-coded objects take no space. Overlays are temporary, so they never add to the size.
-        let stored =
+        let estimated =
             pool.erasure == nil ? contents.bytes : min(contents.bytes, UInt64(Double(contents.rawBytes) / pool.rawRate))
+        let stored =
+            view.measuredSpace(of: pool).map { UInt64(min(Double($0.usedBytes) / pool.rawRate, 0x1p62)) } ?? estimated
         let bytes = max(Double(stored), option("target_size_bytes") ?? 0) * pool.rawRate
         let share = min(1, max(capacity == 0 ? 0 : bytes / Double(capacity), expectedShare(of: pool)))
         let copies = share * Double(osds.count) * Double(view.setting(.targetPGsPerOSD))

@@ -1,6 +1,7 @@
 import ClusterMap
 import ClusterState
 import Protocol
+import Wire
 
 /// The contents of a pool, as reported by the primaries of its PGs.
 package struct PoolContents {
@@ -11,7 +12,11 @@ package struct PoolContents {
     package var replicatedBytes: UInt64 = 0
     /// The space that all copies and shards take without compression.
     package var rawBytes: UInt64 = 0
-    /// False while some PGs have not reported.
+    /// The part of `bytes` that is in shards.
+    package var codedBytes: UInt64 = 0
+    /// The keys and values of omaps, not counting replication.
+    package var omapBytes: UInt64 = 0
+    /// False while the counts of some PGs are missing, partial or from before their last peering.
     package var isWhole = true
 }
 
@@ -24,13 +29,39 @@ extension PoolQuota {
 
 extension ClusterView {
     package func contents(of pool: Pool) -> PoolContents {
-        let reports = pgStates.statistics(of: pool)
-        return reports.reduce(into: PoolContents(isWhole: reports.count == pool.groupCount)) { sum, report in
-            let counts = report.counts
-            sum.objects &+= counts.objects
-            sum.bytes &+= counts.bytes
-            sum.replicatedBytes &+= counts.replicatedBytes
-            sum.rawBytes &+= pool.rawBytes(of: counts)
+        pgStates.counts(of: pool).reduce(into: PoolContents()) { sum, pg in
+            sum.objects &+= pg.counts.objects
+            sum.bytes &+= pg.counts.bytes
+            sum.replicatedBytes &+= pg.counts.replicatedBytes
+            sum.rawBytes &+= pool.rawBytes(of: pg.counts)
+            sum.codedBytes &+= pg.counts.codedBytes ?? 0
+            sum.omapBytes &+= pg.counts.details?.omapBytes ?? 0
+            sum.isWhole = sum.isWhole && pg.isCurrent
         }
+    }
+
+    /// The space that a pool takes, as its OSDs have counted it; nil until all have.
+    package func measuredSpace(of pool: Pool) -> PoolSpace? { watch.space.space(of: pool.id, in: map) }
+
+    /// The space that all copies and shards of a pool take. It is estimated from the contents until the OSDs have counted it.
+    package func usedBytes(of pool: Pool) -> UInt64 {
+        measuredSpace(of: pool)?.usedBytes ?? PoolSavings(of: pool, self).spaceUsed(by: contents(of: pool).rawBytes)
+    }
+
+    /// A PG whose size is not known well enough to decide where it fits; nil if there is none. From level 12, that includes
+    /// PGs whose stores are still counting.
+    package var uncountedPG: PGID? {
+        for pool in map.poolsInOrder {
+            let hasData = measuredSpace(of: pool)?.usedBytes ?? 0 > 0
+            for (state, pg) in zip(states(of: pool), pgStates.counts(of: pool)) {
+                guard let details = pg.counts.details else { continue }
+                // A PG counts nothing while it peers, and a new leader knows no earlier count.
+                guard
+                    pg.counts.objects > 0 || details.isPartial && hasData && state.reported?.contains(.peering) == true
+                else { continue }
+                if details.isPartial || !details.isMeasured && map.supports(.spaceCounts) { return state.id }
+            }
+        }
+        return nil
     }
 }

@@ -25,7 +25,12 @@ extension ClusterView {
         for pool in map.poolsInOrder where pool.lowering != nil || pool.placementGroupCount != pool.groupCount {
             return "the pg_num of pool '\(pool.name)' is changing"
         }
-        return allStates.first { $0.reported?.isActiveClean != true }.map { "pg \($0.id) is \($0.name)" }
+        let states = allStates
+        if let state = states.first(where: { $0.reported?.isActiveClean != true }) {
+            return "pg \(state.id) is \(state.name)"
+        }
+        let counting = states.first { $0.statistics?.counts.details?.isPartial == true }?.id ?? uncountedPG
+        return counting.map { "the space of pg \($0) is being counted" }
     }
 
     /// Finds an OSD that would be nearly full under the map `other`, and returns it with its projected usage ratio.
@@ -35,11 +40,10 @@ extension ClusterView {
         for pool in map.poolsInOrder {
             let states = states(of: pool), placements = other.placements(of: other.pools[pool.id] ?? pool)
             let pieces = Dictionary(grouping: placements.indices) { Pool.stableModulo(UInt32($0), pool.groupCount) }
-            let savings = PoolSavings(of: pool, self)
+            let (sizes, counts) = (MoveSizes(of: pool, self), pgStates.counts(of: pool))
             for (parent, seeds) in pieces {
-                let state = states[Int(parent)], before = state.pg.placement
-                let plain = movedBytes(of: state.statistics?.counts ?? PGStatistics.Counts(), in: pool)
-                let (copy, shard) = (savings.spaceNeeded(toCopy: plain.copy), savings.spaceNeeded(toCopy: plain.shard))
+                let before = states[Int(parent)].pg.placement
+                let (copy, shard) = sizes.bytes(of: counts[Int(parent)].counts)
                 for after in seeds.map({ placements[$0] }) {
                     // An OSD that has a copy now needs no more space for it.
                     for osd in after.copies?.up ?? after.up where !(before.copies?.up ?? before.up).contains(osd) {
@@ -55,13 +59,6 @@ extension ClusterView {
         }
         return coming.sorted { $0.key < $1.key }.lazy.map { ($0.key, usedShare(of: $0.key, adding: $0.value)) }
             .first { $0.1 > FullRatio.near }
-    }
-
-    /// The plain size of a new copy of a PG, and that of the shards at one position.
-    private func movedBytes(of counts: PGStatistics.Counts, in pool: Pool) -> (copy: UInt64, shard: UInt64) {
-        let unshared = map.supports(.deltaTransfers) ? 0 : counts.sharedBytes
-        guard let erasure = pool.erasure else { return (counts.bytes &+ unshared, 0) }
-        return (counts.replicatedBytes, (counts.encodedBytes &+ unshared) / UInt64(erasure.dataShards))
     }
 
     /// The share of an OSD's space that is used with this many more bytes; 0 if it has not reported.

@@ -101,9 +101,8 @@ package struct UsageHistory {
     private func bytesUsed(_ view: ClusterView) -> UInt64 {
         var (sum, isWhole) = (UInt64(0), true)
         for pool in view.map.poolsInOrder {
-            let contents = view.contents(of: pool)
-            sum &+= PoolSavings(of: pool, view).spaceUsed(by: contents.rawBytes)
-            isWhole = isWhole && contents.isWhole
+            sum &+= view.usedBytes(of: pool)
+            isWhole = isWhole && view.contents(of: pool).isWhole
         }
         return isWhole ? sum : max(sum, latest.last?.bytesUsed ?? 0)
     }

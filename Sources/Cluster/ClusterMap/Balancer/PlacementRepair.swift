@@ -4,7 +4,8 @@ import Wire
 /// Gives the PGs of one pool as many different OSDs as their rule allows.
 ///
 /// CRUSH gives up after a number of tries, so uneven weights leave holes. Some rules also return an OSD twice, or one that
-/// is out. Clients of Ceph compute the same results, so only an upmap can correct them.
+/// is out. And when an OSD is out, CRUSH may move the shards of other OSDs, for no gain. Clients of Ceph compute the same
+/// results, so only an upmap can correct them.
 struct PlacementRepair {
     private let map: OSDMap
     private let earlier: OSDMap
@@ -12,6 +13,8 @@ struct PlacementRepair {
     private let shardsPerDomain: Int
     /// Nil if the rule cannot be analysed. Then no hole is filled.
     private let shape: RuleShape?
+    /// For an erasure-coded pool, both maps as if no OSD were out; nil if none is.
+    private var withAllIn: (map: OSDMap, earlier: OSDMap)?
     /// PGs with the same CRUSH input must get the same OSDs, because splits and merges rely on that.
     private var setsByInput: [UInt32: [OSDID]] = [:]
     private var buffer = OSDMap.PlacementBuffer()
@@ -19,6 +22,8 @@ struct PlacementRepair {
     init(_ pool: Pool, shardsPerDomain: Int, in map: OSDMap, after earlier: OSDMap) {
         (self.map, self.earlier, self.pool, self.shardsPerDomain) = (map, earlier, pool, shardsPerDomain)
         shape = try? RuleShape(of: pool, in: map.crush)
+        guard !pool.canShift, shape != nil, map.osds.values.contains(where: { !$0.isIn }) else { return }
+        withAllIn = (map.markingAllIn(), earlier.markingAllIn())
     }
 
     /// The upmap that a PG needs; empty for none. Call this in the order of the seeds.
@@ -29,8 +34,12 @@ struct PlacementRepair {
         let isShifted = !pool.canShift && raw.count < Int(pool.size)
         var chosen = interleavedByDomain(isShifted ? paddedToPoolSize(raw) : raw)
         if isShifted { chosen = realigned(chosen, with: previousPlacement(seed)) }
+        withAllIn?.map.place(seed, in: pool, into: &buffer)
+        let avoidsOutOSD = withAllIn != nil && buffer.raw != raw
+        if avoidsOutOSD { chosen = keepingHolders(of: seed, ideal: buffer.raw, filledFrom: chosen) }
         let isSound =
-            chosen.count == Int(pool.size) && chosen.indices.allSatisfy { keepsPosition($0, of: chosen, former: []) }
+            !avoidsOutOSD && chosen.count == Int(pool.size)
+            && chosen.indices.allSatisfy { keepsPosition($0, of: chosen, former: []) }
         let set =
             isSound ? chosen : setsByInput[input] ?? repaired(chosen, input: input, former: previousPlacement(seed))
         if !isSound { setsByInput[input] = set }
@@ -46,6 +55,27 @@ struct PlacementRepair {
 
     private func paddedToPoolSize(_ set: [OSDID]) -> [OSDID] {
         set + repeatElement(.none, count: max(0, Int(pool.size) - set.count))
+    }
+
+    /// Moves only the shards whose OSD is out, and those that would also move if all OSDs were in, such as to a new OSD.
+    private mutating func keepingHolders(of seed: UInt32, ideal raw: [OSDID], filledFrom chosen: [OSDID]) -> [OSDID] {
+        let former = paddedToPoolSize(previousPlacement(seed))
+        var set = paddedToPoolSize([]), idealBefore = set
+        if let before = earlier.pools[pool.id] {
+            withAllIn?.earlier.place(seed, in: before, into: &buffer)
+            idealBefore = interleavedByDomain(paddedToPoolSize(buffer.raw))
+        }
+        // With an OSD too few, the positions of a rule with two steps may have shifted.
+        let ideal = raw.count == set.count ? interleavedByDomain(raw) : set
+        func fill(_ candidates: (Int) -> [OSDID]) {
+            for index in set.indices where set[index] == .none {
+                set[index] = candidates(index).first { canPlace($0, at: index, in: set) } ?? .none
+            }
+        }
+        fill { ideal[$0] != idealBefore[$0] || ideal[$0] == former[$0] ? [ideal[$0]] : [] }
+        fill { map.osds[former[$0]]?.reweight ?? 0 >= earlier.osds[former[$0]]?.reweight ?? 0 ? [former[$0]] : [] }
+        fill { chosen.dropFirst($0).prefix(1) + chosen }
+        return set
     }
 
     /// Gives each OSD its former position.
@@ -119,6 +149,12 @@ struct PlacementRepair {
 }
 
 extension OSDMap {
+    fileprivate func markingAllIn() -> OSDMap {
+        var map = self
+        for (osd, record) in osdsInOrder where !record.isIn { map.osds[osd]?.reweight = CRUSHWeight.one.rawValue }
+        return map
+    }
+
     /// The changes to upmaps that this map needs: those that repair the placements of `pools`, and the removal of items
     /// that have become stale.
     ///

@@ -93,7 +93,7 @@ extension CephPGReports {
     private static func rawSpaceFields(_ counts: PGStatistics.Counts, in pool: Pool, _ view: ClusterView) -> JSONFields
     {
         let bytes = pool.rawBytes(of: counts), savings = PoolSavings(of: pool, view)
-        let own: JSONFields = ["allocated": savings.spaceUsed(by: bytes), "data_stored": bytes]
+        let own: JSONFields = ["allocated": view.usedBytes(of: pool), "data_stored": bytes]
         return setting(savings.total, in: CephFields.poolSpace.with(own))
     }
 

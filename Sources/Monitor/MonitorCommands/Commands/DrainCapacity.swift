@@ -45,6 +45,11 @@ struct DrainCapacity {
                 guard slots >= min(before, Int(pool.size)) else { throw tooFewDomains(slots, in: pool) }
             }
         }
+        if let pg = view.uncountedPG {
+            throw CommandFailure(
+                EAGAIN,
+                "the space of pg \(pg) is still being counted, so the data of \(name) may not fit: try again later")
+        }
         guard let (osd, share) = view.overfilledOSD(in: remainingMap) else { return }
         throw CommandFailure(
             ENOSPC,

@@ -3,6 +3,7 @@ import CRUSH
 import ClusterMap
 import ClusterState
 import Storage
+import Protocol
 import Wire
 
 /// `osd tree` and `osd df`: the hierarchy with the state and the contents of the OSDs.
@@ -270,7 +271,14 @@ private struct UsageTable {
             lowestPgs: Self.rounded(min(0, surplus.min() ?? 0)), highestPgs: Self.rounded(max(0, surplus.max() ?? 0)))
         if average == 0 { (summary.minVar, summary.maxVar) = (0, 0) }
         summary.totalKbUsedData = used
+        summary.totalKbUsedOmap = reported.reduce(0) { $0 &+ Self.metadataKiB(of: $1).omap }
+        summary.totalKbUsedMeta = reported.reduce(0) { $0 &+ Self.metadataKiB(of: $1).rest }
         summary.compression = compression.values.sum
+    }
+
+    private static func metadataKiB(of reported: OSDStatistics?) -> (omap: UInt64, rest: UInt64) {
+        let (all, omap) = (reported?.space?.metadataBytes ?? 0, reported?.space?.omapBytes ?? 0)
+        return (omap >> 10, (all - min(all, omap)) >> 10)
     }
 
     static func rounded(_ value: Double) -> Double { (value * 100).rounded() / 100 }
@@ -292,6 +300,9 @@ private struct UsageTable {
             node.reweight = CRUSHCommands.decimalFromFixedPoint(record?.reweight ?? 0)
             node.kb = (reported?.capacity ?? 0) >> 10
             node.kbUsed = min(reported?.used ?? 0, reported?.capacity ?? 0) >> 10
+            (node.kbUsedOmap, node.kbUsedMeta) = (
+                Self.metadataKiB(of: reported).omap, Self.metadataKiB(of: reported).rest
+            )
             node.compression = compression[osd] ?? CompressionUsage()
             node.pgs = pgCounts[osd, default: 0]
             node.idealPgs = Self.rounded(idealPGCounts[osd, default: 0])
@@ -301,6 +312,8 @@ private struct UsageTable {
                 guard let child = sums[below] else { continue }
                 node.kb += child.kb
                 node.kbUsed += child.kbUsed
+                node.kbUsedOmap = (node.kbUsedOmap ?? 0) &+ (child.kbUsedOmap ?? 0)
+                node.kbUsedMeta = (node.kbUsedMeta ?? 0) &+ (child.kbUsedMeta ?? 0)
                 node.pgs += child.pgs
                 node.idealPgs += child.idealPgs
                 node.reweight += child.reweight * child.crushWeight

@@ -26,8 +26,8 @@ enum ObjectSpace {
             for reported in view.states(of: pool).compactMap(\.statistics) { sum.add(reported.counts) }
             total &+= sum.objects
             guard only == nil || only == pool.id else { continue }
-            let savings = PoolSavings(of: pool, view), compression = savings.total
-            let (used, traffic) = (savings.spaceUsed(by: view.contents(of: pool).rawBytes), view.traffic(of: pool.id))
+            let compression = PoolSavings(of: pool, view).total
+            let (used, traffic) = (view.usedBytes(of: pool), view.traffic(of: pool.id))
             fields.append([
                 "name": pool.name, "id": pool.id.rawValue, "size_bytes": used, "size_kb": (used &+ 1023) >> 10,
                 "num_objects": sum.objects, "num_object_clones": 0, "num_object_copies": sum.copies,

@@ -30,8 +30,11 @@ enum SpaceCommands {
         (stats["num_per_pool_osds"], stats["num_per_pool_omap_osds"]) = (report.stats.numOsds, report.stats.numOsds)
         let pools = report.pools.map { pool in
             var fields = JSONFields(pool), stats = JSONFields(pool.stats)
-            (stats["stored_data"], stats["stored_omap"]) = (pool.stats.stored, 0)
-            (stats["data_bytes_used"], stats["omap_bytes_used"]) = (pool.stats.bytesUsed, 0)
+            let mapped = view.map.pools[PoolID(pool.id)]
+            stats["stored_data"] = pool.stats.stored
+            stats["stored_omap"] = mapped.map { view.contents(of: $0).omapBytes } ?? 0
+            stats["data_bytes_used"] = pool.stats.bytesUsed
+            stats["omap_bytes_used"] = mapped.flatMap(view.measuredSpace)?.omapBytes ?? 0
             stats["dirty"] = 0
             fields["stats"] = stats
             return fields
@@ -50,7 +53,7 @@ enum SpaceCommands {
         }
         let pools = view.map.poolsInOrder.map { pool in
             let contents = view.contents(of: pool)
-            let savings = PoolSavings(of: pool, view), used = savings.spaceUsed(by: contents.rawBytes)
+            let savings = PoolSavings(of: pool, view), used = view.usedBytes(of: pool)
             let available = view.availableBytes(in: pool)
             let traffic = view.traffic(of: pool.id)
             let whole = Double(used) + Double(available) * pool.rawRate

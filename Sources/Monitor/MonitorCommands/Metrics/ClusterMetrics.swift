@@ -94,7 +94,8 @@ extension ClusterMetric {
             ("PG_NOT_DEEP_SCRUBBED", .warning), ("SPARE_SPACE_LOW", .warning), ("CLIENT_DISPLACED", .warning),
             ("CLIENT_AWAITS_SPACE", .warning), ("CLIENT_REQUESTS_WAIT", .warning), ("CLIENT_REQUESTS_FAIL", .warning),
             ("JOB_FAILING", .warning), ("OSD_NETWORK_FAULT", .warning), ("RECENT_CRASH", .warning),
-            ("POOL_NO_REDUNDANCY", .warning), ("OSD_OVERCOMMITTED", .warning), ("OSD_WRITES_THROTTLED", .warning),
+            ("POOL_NO_REDUNDANCY", .warning), ("OSD_OVERCOMMITTED", .warning), ("OSD_CANNOT_GROW", .warning),
+            ("OSD_WRITES_THROTTLED", .warning),
             ("DASHBOARD_CERTIFICATE", .warning), ("WEBHOOK_FAILING", .warning),
         ] + ServiceReport.Check.allCases.map { ($0.rawValue, $0.severity) }
 

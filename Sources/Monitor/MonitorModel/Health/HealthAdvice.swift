@@ -8,6 +8,7 @@ package enum HealthAdvice {
             + "`nacre osd pool set POOL pg_autoscale_mode on` does that in steps"
         return [
             "OSD_NEARFULL": space, "OSD_FULL": "writes that need space are refused: " + space,
+            "OSD_CANNOT_GROW": "lift the quota or the limit on the OSD's file system; the OSD tries again by itself",
             "OSD_OVERCOMMITTED": "new data that compresses worse needs more space: " + space,
             "OSD_WRITES_THROTTLED": "with more free space, writes need not wait: " + space,
             "PG_RECOVERY_FULL": "copies stay missing until there is space: " + space,

@@ -1,6 +1,7 @@
 import CRUSH
 import ClusterMap
 import ClusterState
+import Glibc
 import Protocol
 import Wire
 
@@ -37,8 +38,24 @@ extension ClusterView {
         add(
             "OSD_WRITES_THROTTLED", .warning, "writes wait for compression to free space on \(slow.count) osd(s)",
             slow.count, slow.map(line))
+        checkGrowth(of: reporting, add)
         checkStoppedRepairs(states, add)
         if full.isEmpty, near.isEmpty { checkSpareSpace(states, add) }
+    }
+
+    /// An OSD that cannot grow reports only the space that it has.
+    private func checkGrowth(of osds: [OSDID], _ add: AddCheck) {
+        let lines = osds.compactMap { osd -> String? in
+            guard let reported = watch.reports[osd]?.statistics, let errno = reported.space?.growthError, errno != 0
+            else {
+                return nil
+            }
+            let isLevelLow = errno == EFBIG && !map.supports(.spaceCounts)
+            return
+                "\(osd) cannot grow beyond \(TextFormat.bytes(reported.capacity)): \(String(cString: strerror(errno)))"
+                + (isLevelLow ? "; it begins another file at level \(ClusterFeature.spaceCounts.level)" : "")
+        }
+        add("OSD_CANNOT_GROW", .warning, "\(lines.count) osd(s) cannot use all of their disks", lines.count, lines)
     }
 
     /// Health details for the erasure-coded pools on full OSDs. Without compression, they refuse even overwrites,
@@ -122,8 +139,8 @@ extension ClusterView {
         return units.indices.sorted { used[$0] > used[$1] }.prefix(32).map { units[$0] }
     }
 
-    /// The space that new copies of each pool's data on each OSD would take. PG statistics count thin objects at
-    /// their full size, so they only serve to apportion an OSD's used space among pools.
+    /// The space that new copies of each pool's data on each OSD would take. Below level 12, PG statistics count
+    /// thin objects at their full size. So they only serve to apportion an OSD's used space among pools.
     private func poolLoads(_ states: [PGState]) -> [(spread: RecoverySpread, bytes: [OSDID: Double])] {
         var counted: [PoolID: [OSDID: Double]] = [:], totals: [OSDID: Double] = [:]
         let allSavings = map.pools.mapValues { PoolSavings(of: $0, self) }
