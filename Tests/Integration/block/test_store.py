@@ -9,6 +9,7 @@ import pytest
 from harness.cluster import OSDS, Cluster
 from harness.disks import MIB, assert_same, random_bytes
 from harness.processes import wait_until
+from harness.space import pack_promptly
 from harness.workspace import SEED, SMALL_JOURNAL
 
 SIZE = 16 * MIB
@@ -77,6 +78,7 @@ def test_removed_snapshots_return_their_space(own_cluster):
     disk.check()
     for name in "ac":
         disk.remove_snapshot(name)
+    pack_promptly(cluster)  # Recovery may have written loose blocks, which form whole units again when they are cold.
     wait_until("the space is back", lambda: used_bytes(cluster) < SIZE + MIB)
     disk.check()
     disk.handle.shutdown()

@@ -180,7 +180,7 @@ extension SimulatedCluster {
         isClean && isTrimmed && rewritingOSDs.isEmpty && clients.allSatisfy { $0?.isIdle != false }
     }
 
-    /// The OSDs that still have data to compress.
+    /// The OSDs that still have data to count, compress or pack.
     var rewritingOSDs: [Int] { osds.indices.filter { osds[$0]?.store.isRewriting == true } }
 
     /// True when nothing is left of deleted snapshots, and the monitor knows that.
@@ -197,6 +197,7 @@ extension SimulatedCluster {
     func compareCopies() throws -> [String] {
         // Objects are folded a moment after their last write, and scrubs drop what these folds leave.
         run(milliseconds: erasure == nil ? 3000 : 12_000)
+        let countProblems = compareCounts()
         guard isClean else { return ["the cluster did not stay clean: \(states)"] }
         let names = disks.indices.filter { disks[$0] != nil }
         let summaries = osds.compactMap { $0?.core }.flatMap { $0.pgSummaries }
@@ -207,7 +208,7 @@ extension SimulatedCluster {
         guard let map = maps.max(by: { $0.epoch < $1.epoch }), let pool = map.pools[Self.pool] else {
             return ["the monitor's map has no pool"]
         }
-        var problems = misplacedHosts(map)
+        var problems = misplacedHosts(map) + countProblems
         var readers: [OSDID: StoreReader] = [:]
         for index in names {
             guard let disk = disks[index] else { continue }

@@ -79,8 +79,8 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         messenger.core.deadHostSeconds = monitor.deadHostSeconds
         messenger.core.reportsAllRefusals = monitor.map?.supports(.brokenLinks) == true
         core.tick()
-        if cluster.options.compresses, disk.compressesHotData, let map = monitor.map {
-            store.setCompression(map.compressionPolicies, delaySeconds: 0)
+        if disk.rewritesHotData || !cluster.options.compresses, let map = monitor.map {
+            store.setCompression(map.compressionPolicies, delaySeconds: disk.rewritesHotData ? 0 : 2)
         }
         ceph.clientHandler.tick()
         checkPGs()
@@ -322,7 +322,7 @@ final class SimulatedDisk {
     /// Other OSDs get each flat write in the general form. So scrubs and the final check compare the results of both.
     var takesFlatWrites: Bool { identity.store.low % 3 != 1 }
     /// Its store does not wait until data is cold, so that rewriting races with writes.
-    var compressesHotData: Bool { identity.store.low % 4 != 1 }
+    var rewritesHotData: Bool { identity.store.low % 4 != 1 }
 
     /// A copy of the disk's current state, which may be restored later.
     init(copying other: SimulatedDisk) {
@@ -341,7 +341,7 @@ final class SimulatedDisk {
         options.deferredSize = 1 << 20
         // Disks differ, so that a cluster has stores that convert, and stores that have to load much.
         options.hasNewestFormat = !mayBeOld || identity.store.low % 3 != 0
-        options.pagesPerConversionStep = 1
+        (options.pagesPerConversionStep, options.recordsPerCountingStep) = (1, 16)
         keys.isCold = identity.store.low % 2 == 0
         options.blocksInMemory = keys.isCold ? 0 : 64
         if keys.isCold { (options.cachedObjects, options.dataCacheBytes) = (2, 0) }

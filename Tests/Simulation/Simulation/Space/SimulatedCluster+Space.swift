@@ -218,14 +218,14 @@ extension SimulatedCluster {
     }
 
     /// A part of a unit counts as a whole one: an object that has shrunk keeps its unit, but its new copies get parts.
-    /// Compressed data counts in blocks.
+    /// Compressed and packed data counts in blocks.
     private func space(of range: ObjectRange, on osd: OSDID) throws -> Int {
         guard let store = osds[Int(osd.rawValue)]?.store else { return 0 }
         return try space(of: store.list(range, limit: 100_000), in: store)
     }
 
     private func space(of objects: [ObjectID], in store: ObjectStore<SimulatedDevice, SimulatedKeys>) throws -> Int {
-        try options.compresses
+        try options.compresses || store.spaceByPool != nil
             ? store.allocatedBytes(of: objects)
             : store.extentCount(of: objects) * StoreLimits.unitSize
     }
