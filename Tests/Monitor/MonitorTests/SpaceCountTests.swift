@@ -108,7 +108,8 @@ import Wire
         let (world, _) = try World.hosts(Array(repeating: [10], count: 4))
         try world.createErasurePool("k=2 m=1", groups: 64)
         #expect(try world.run("osd out", ["ids": "3"]).errno == 0)
-        let new = try world.newOSD(host: "host4")
+        let new = try world.newOSD(host: "host4", size: 10 << 30)
+        world.receive(.boot(new.boot), from: new.session)
         let placements = world.map.placements(of: try #require(world.map.pool(named: "ec")))
         #expect(placements.count { $0.up.contains(new.id) } >= 28)
     }
