@@ -6,20 +6,22 @@ import OSD
 import Protocol
 import Wire
 
-/// `bench writes DIR [--seconds S] [--depth N] [--writes N]`: the cost of a replicated 4 KiB write in the program
-/// alone. Three OSDs with production cores and stores run in one thread, without sockets and disk; messages are encoded
-/// and decoded as between processes. With `--writes`, it executes exactly that many writes, for tools that count
-/// instructions.
+/// `bench writes DIR [--seconds S] [--depth N] [--writes N | --reads N]`: the cost of a replicated 4 KiB write in the
+/// program alone. Three OSDs with production cores and stores run in one thread, without sockets and disk; messages are
+/// encoded and decoded as between processes. With `--writes` or `--reads`, it executes exactly that many requests, for
+/// tools that count instructions.
 final class WriteBench {
     static let cluster = UniqueID(high: 1, low: 2)
     private static let objects = 256
+    /// How many blocks are written before they are read.
+    private static let readBlocks: UInt64 = 1000
 
     private var osds: [BenchOSD] = []
     private var map = OSDMap(cluster: WriteBench.cluster, crush: .newCluster(failureDomain: .osd))
     private let pool: Pool
     /// By PG seed, as a client remembers them.
     private var primaries: [OSDID] = []
-    private var answered: [UInt64] = []
+    private var (begun, done): (UInt64, UInt64) = (0, 0)
 
     static func endpoint(of osd: OSDID) -> Endpoint { Endpoint(host: "127.0.0.1", port: 6800 + UInt16(osd.rawValue)) }
 
@@ -31,14 +33,15 @@ final class WriteBench {
 
     static func run(_ arguments: [String]) {
         var (seconds, depth) = (5.0, 32)
-        var writes: Int?
+        var (writes, reads): (UInt64?, UInt64?)
         var directory: String?
         var rest = arguments[...]
         while let argument = rest.popFirst() {
             switch argument {
             case "--seconds": seconds = rest.popFirst().flatMap(Double.init) ?? seconds
             case "--depth": depth = rest.popFirst().flatMap { Int($0) } ?? depth
-            case "--writes": writes = rest.popFirst().flatMap { Int($0) }
+            case "--writes": writes = rest.popFirst().flatMap { UInt64($0) }
+            case "--reads": reads = rest.popFirst().flatMap { UInt64($0) }
             case _ where argument.hasPrefix("-"): Bench.fail("unknown argument \(argument): see tools/bench --help")
             default: directory = argument
             }
@@ -47,7 +50,8 @@ final class WriteBench {
         do {
             let bench = try WriteBench()
             try bench.start(directory)
-            try bench.measure(seconds: seconds, writes: writes, depth: max(1, depth))
+            if let reads { return try bench.read(times: reads, depth: UInt64(max(1, depth))) }
+            try bench.measure(seconds: seconds, writes: writes, depth: UInt64(max(1, depth)))
         } catch {
             Bench.fail("writes: \(error)")
         }
@@ -82,9 +86,9 @@ final class WriteBench {
     private func answer(_ payload: Bytes) {
         guard case .operationReply(let reply)? = try? Message(decoding: payload), reply.outcome == .done(errno: 0)
         else {
-            Bench.fail("a write was not done")
+            Bench.fail("a request has failed")
         }
-        answered.append(reply.number)
+        done += 1
     }
 
     private func start(_ directory: String) throws {
@@ -101,30 +105,17 @@ final class WriteBench {
         }
     }
 
-    private func measure(seconds: Double, writes: Int?, depth: Int) throws {
+    private func measure(seconds: Double, writes: UInt64?, depth: UInt64) throws {
         var random = BenchGenerator()
-        var begun: UInt64 = 0, done = 0
-        func run(until ends: () -> Bool) throws {
-            while !ends() {
-                while Int(begun) - done < depth {
-                    begun += 1
-                    send(begun, &random)
-                }
-                for osd in osds {
-                    let (began, allocations) = (nanoseconds(), allocation_count())
-                    try osd.turn()
-                    osd.used.time += nanoseconds() - began
-                    osd.used.allocations += allocation_count() - allocations
-                }
-                done += answered.count
-                answered.removeAll(keepingCapacity: true)
-            }
-        }
+        let data = Bytes(repeating: 0x5a, count: StoreBench.blockSize)
+        func write() { send(&random) { .write(offset: $0, data: data) } }
         // Until every unit of the area is allocated and the stores have begun checkpoints.
-        if writes == nil { try run { done >= 100_000 } }
+        if writes == nil { try run(until: 100_000, depth: depth, write) }
         for osd in osds { osd.used = (0, 0) }
         let before = done, ending = Bench.now + seconds
-        try run { writes.map { done >= $0 } ?? (Bench.now >= ending) }
+        repeat {
+            try run(until: writes ?? done + 10_000, depth: depth, write)
+        } while writes == nil && Bench.now < ending
         let made = Double(done - before)
         let time = osds.reduce(0) { $0 + $1.used.time }, allocations = osds.reduce(0) { $0 + $1.used.allocations }
         Bench.show(
@@ -132,16 +123,40 @@ final class WriteBench {
         Bench.show("allocations", Bench.decimal(Double(allocations) / made))
     }
 
-    private func send(_ number: UInt64, _ random: inout BenchGenerator) {
+    /// Reads the same blocks again and again. They hold zeros, because the device returns nothing else.
+    private func read(times: UInt64, depth: UInt64) throws {
+        var random = BenchGenerator()
+        let zeros = Bytes(repeating: 0, count: StoreBench.blockSize)
+        try run(until: Self.readBlocks, depth: depth) { send(&random) { .write(offset: $0, data: zeros) } }
+        try run(until: Self.readBlocks + times, depth: depth) {
+            if begun % Self.readBlocks == 0 { random = BenchGenerator() }
+            send(&random) { .read(offset: $0, length: UInt32(StoreBench.blockSize)) }
+        }
+    }
+
+    /// Calls `request` to keep `depth` requests in flight, until `total` are done.
+    private func run(until total: UInt64, depth: UInt64, _ request: () -> Void) throws {
+        while done < total {
+            while begun < min(total, done + depth) { request() }
+            for osd in osds {
+                let (began, allocations) = (nanoseconds(), allocation_count())
+                try osd.turn()
+                osd.used.time += nanoseconds() - began
+                osd.used.allocations += allocation_count() - allocations
+            }
+        }
+    }
+
+    /// Sends a request for a random block. `step` gets its offset.
+    private func send(_ random: inout BenchGenerator, _ step: (UInt64) -> ObjectOperation) {
         let object = StoreBench.object(random.number(below: Self.objects))
         let block = random.number(below: StoreBench.objectSize / StoreBench.blockSize)
         let group = pool.group(ofHash: object.hash)
-        let primary = primaries[Int(group.seed)]
+        begun += 1
         let request = OperationRequest(
-            id: RequestID(client: 0x5eed, number: number), epoch: map.epoch, group: group, object: object,
-            steps: [.write(offset: UInt64(block * StoreBench.blockSize), data: data)])
-        osds[Int(primary.rawValue)].enqueue(Message.operation(request).encoded.joined, from: Self.client)
+            id: RequestID(client: 0x5eed, number: begun), epoch: map.epoch, group: group, object: object,
+            steps: [step(UInt64(block * StoreBench.blockSize))])
+        osds[Int(primaries[Int(group.seed)].rawValue)].enqueue(
+            Message.operation(request).encoded.joined, from: Self.client)
     }
-
-    private let data = Bytes(repeating: 0x5a, count: StoreBench.blockSize)
 }
