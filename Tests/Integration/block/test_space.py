@@ -97,3 +97,25 @@ def test_osd_continues_in_another_file_at_the_size_limit(start_pool):
 
     wait_until("the space is returned", lambda: allocated(directory) < limit + 32 * MIB)
     check_stores(cluster)
+
+
+@pytest.mark.soak("space")
+@pytest.mark.parametrize("leftover", ["block.next", "block.from-{size}"])
+def test_osd_grows_after_a_crash_while_it_added_a_file(start_pool, leftover):
+    cluster, images = start_pool("replicated", capacity="1G")
+    filler = Filler(images)
+    assert all(filler.write() for _ in range(20))
+    cluster.kill("osd.1")
+    directory = cluster.path / "osd.1"
+    size = (directory / "block").stat().st_size
+    (directory / leftover.format(size=size)).write_bytes(bytes(BLOCK))
+    resource.prlimit(cluster.start_osd(1).child.pid, resource.RLIMIT_FSIZE, (size, size))
+    assert all(filler.write() for _ in range(140))
+    wait_until_clean(cluster)
+    assert (directory / f"block.from-{size}").stat().st_size > MIB
+    assert not (directory / "block.next").exists()
+
+    cluster.restart("osd.1", kill=True)
+    assert Pool(cluster.nacre, "pool").deep_scrub() == []
+    filler.check()
+    check_stores(cluster)

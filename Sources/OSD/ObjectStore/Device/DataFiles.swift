@@ -78,22 +78,33 @@ final class DataFiles {
             throw DeviceError(code: EFBIG, "\(last.path) cannot grow")
         }
         guard fdatasync(last.descriptor) == 0 else { throw .fromErrno("cannot flush \(last.path)") }
-        try open(path, start: start, create: true)
+        // The file gets its name last, so a crash leaves none that is half prepared.
+        let draft = all[0].path + ".next"
+        unlink(draft)
+        let descriptor = nacre_open_direct(draft, 1)
+        guard descriptor >= 0 else { throw .fromErrno("cannot create \(draft)") }
         do throws(DeviceError) {
-            try prepare(all[all.count - 1])
+            try Self.publish(descriptor, from: draft, as: path)
         } catch {
-            close(all.removeLast().descriptor)
-            unlink(path)
+            close(descriptor)
+            unlink(draft)
             throw error
         }
+        all.append(File(descriptor: descriptor, path: path, start: start))
     }
 
-    private func prepare(_ file: File) throws(DeviceError) {
-        try FileSpace(descriptor: file.descriptor, path: file.path).prepareEmptyFile()
-        let directory = Glibc.open(Self.directory(of: file.path), O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        defer { close(directory) }
-        guard flock(file.descriptor, LOCK_EX | LOCK_NB) == 0, fsync(file.descriptor) == 0, fsync(directory) == 0 else {
-            throw .fromErrno("cannot create \(file.path)")
+    /// Prepares and locks an empty file, and gives it a name that is not in use.
+    private static func publish(_ file: Int32, from draft: String, as path: String) throws(DeviceError) {
+        try FileSpace(descriptor: file, path: draft).prepareEmptyFile()
+        let folder = Glibc.open(directory(of: path), O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        defer { close(folder) }
+        guard access(path, F_OK) != 0 else { throw DeviceError(code: EEXIST, "\(path) exists already") }
+        guard flock(file, LOCK_EX | LOCK_NB) == 0, fsync(file) == 0, rename(draft, path) == 0 else {
+            throw .fromErrno("cannot create \(path)")
+        }
+        guard fsync(folder) == 0 else {
+            defer { unlink(path) }
+            throw .fromErrno("cannot create \(path)")
         }
     }
 
