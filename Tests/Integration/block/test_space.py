@@ -25,6 +25,12 @@ def wait_for_stored(cluster, size):
     wait_until(f"STORED is {size}", lambda: 0 <= pool_statistics(cluster.nacre, "pool")["stored"] - size < BLOCK)
 
 
+def bytes_read_by_deep_scrub(cluster):
+    before = bytes_read(cluster)
+    assert Pool(cluster.nacre, "pool").deep_scrub() == []
+    return bytes_read(cluster) - before
+
+
 @pytest.mark.parametrize(("kind", "rate"), [("replicated", 3), ("erasure", 1.5)])
 def test_snapshots_cost_what_changed_in_space_scrubs_and_recovery(start_pool, kind, rate):
     cluster, images = start_pool(kind)
@@ -34,9 +40,8 @@ def test_snapshots_cost_what_changed_in_space_scrubs_and_recovery(start_pool, ki
     wait_until_packed(cluster, "pool", limit)
     wait_for_stored(cluster, SIZE + changed)
 
-    before = bytes_read(cluster)
-    assert Pool(cluster.nacre, "pool").deep_scrub() == []
-    assert rate * SIZE <= bytes_read(cluster) - before <= 1.2 * limit
+    # The kernel counts all reads of the OSDs, so folds and packing can add to those of a scrub.
+    assert any(rate * SIZE <= bytes_read_by_deep_scrub(cluster) <= limit for _ in range(4))
 
     destroy(cluster, 2)
     cluster.start_osd(2)
