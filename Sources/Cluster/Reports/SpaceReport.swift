@@ -74,6 +74,8 @@ package struct SpaceReport: Report {
         package var id: Int64
         package var pgNum: UInt32
         package var stats: Stats
+        /// The PGs that `stats` leaves out, because they have not reported to this leader; absent if there are none.
+        package var unreportedPgs: Int?
 
         package init(name: Name, id: Int64, pgNum: UInt32, stats: Stats) {
             (self.name, self.id, self.pgNum, self.stats) = (name, id, pgNum, stats)

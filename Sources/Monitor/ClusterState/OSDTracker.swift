@@ -36,20 +36,20 @@ package struct OSDTracker {
     package private(set) var awaited: Set<OSDID>
     /// True if the monitors have not watched the OSDs lately. The `awaited` OSDs may then have stopped.
     package var followsOutage = false
-    /// The deadline for the reports of the `awaited` OSDs.
-    private let awaitedUntil: UInt64
+    /// When this monitor began to lead. Only pools from before that epoch can have data that it has not heard of.
+    package let start: (epoch: Epoch, time: UInt64)
 
     /// OSDs report all their PGs every 15 s.
     package static let reportTimeout: UInt64 = 20_000
 
     package init(_ map: OSDMap, now: UInt64) {
         awaited = Set(map.osdsInOrder.filter(\.record.isUp).map(\.id))
-        awaitedUntil = now + Self.reportTimeout
+        start = (map.epoch, now)
     }
 
     /// Advances the time. After a while, silent OSDs are not awaited any more.
     package mutating func tick(now: UInt64) {
-        if now >= awaitedUntil, !awaited.isEmpty { awaited = [] }
+        if now >= start.time + Self.reportTimeout, !awaited.isEmpty { awaited = [] }
     }
 
     /// The OSDs that have been down and in for longer than `time`, as far as this monitor has seen. With 0, there are

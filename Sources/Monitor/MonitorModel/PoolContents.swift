@@ -28,6 +28,15 @@ extension PoolQuota {
 }
 
 extension ClusterView {
+    /// How long a new leader holds back the counts of pools, in milliseconds. OSDs report as soon as they have connected.
+    package static let countTimeout: UInt64 = 5000
+
+    /// True while a new leader expects the first counts of some PGs.
+    package var awaitsCounts: Bool {
+        nowMilliseconds < watch.start.time + Self.countTimeout
+            && map.pools.values.contains { pgStates.unreported(in: $0).contains { $0.placement.primary != nil } }
+    }
+
     package func contents(of pool: Pool) -> PoolContents {
         pgStates.counts(of: pool).reduce(into: PoolContents()) { sum, pg in
             sum.objects &+= pg.counts.objects

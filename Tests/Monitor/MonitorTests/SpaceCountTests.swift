@@ -64,6 +64,50 @@ import Wire
         }
     }
 
+    /// Restarts the monitor, and connects the OSDs again.
+    private func restart(_ world: World, _ osds: [TestOSD]) throws -> [TestOSD] {
+        try world.restart()
+        world.clear()
+        return osds.map { osd in
+            var osd = osd
+            osd.session = world.open(.osd(osd.id), incarnation: osd.incarnation)
+            return osd
+        }
+    }
+
+    private func replies(_ world: World) -> [CommandReply] {
+        world.sent.compactMap { if case .commandReply(let reply) = $0.message { reply } else { nil } }
+    }
+
+    @Test func newLeaderAnswersOnceAllPGsHaveReported() throws {
+        var (world, osds) = try cluster()
+        let quota = ["pool": "rbd", "field": "max_bytes", "val": "\(1 << 29)"]
+        _ = try world.run("osd pool set-quota", quota)
+        osds = try restart(world, osds)
+        let session = world.open(.client)
+        world.ask(session, 1, "df")
+        world.ask(session, 2, "osd pool set-quota", quota)
+        try report(world, Array(osds.prefix(2)))
+        #expect(replies(world).isEmpty && !String(world.core.metrics).contains("ceph_pool_stored{"))
+        #expect(world.map.pool(named: "rbd")?.quota?.isReached == true)
+        try report(world, [osds[2]])
+        let pool = try SpaceReport(json: try #require(replies(world).first).output).pools[0]
+        #expect(world.ends == [0, 0] && pool.stats.stored == 1 << 30 && pool.unreportedPgs == nil)
+        #expect(world.map.pool(named: "rbd")?.quota?.isReached == true)
+        #expect(String(world.core.metrics).contains("ceph_pool_stored{"))
+    }
+
+    @Test func newLeaderNamesThePGsThatDoNotReportInTime() throws {
+        var (world, osds) = try cluster()
+        osds = try restart(world, osds)
+        world.ask(world.open(.client), 1, "df")
+        try report(world, Array(osds.prefix(2)))
+        world.advance(5000)
+        let pool = try SpaceReport(json: try #require(replies(world).first).output).pools[0]
+        let unreported = try #require(pool.unreportedPgs)
+        #expect(unreported < 64 && pool.stats.objects == 16 * UInt64(64 - unreported))
+    }
+
     @Test func primaryThatLacksObjectsReportsNoFreedSpace() throws {
         let (world, osds) = try cluster()
         #expect(try world.run("osd down", ["ids": "0"]).errno == 0)

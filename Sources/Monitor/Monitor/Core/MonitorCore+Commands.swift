@@ -15,6 +15,8 @@ extension MonitorCore {
             CommandRights(map: map, records: records).denial(to: request, by: $0.peer)
         }) {
             reply = CommandReply(number: request.number, errno: refusal.errno, message: Text.truncated(refusal.message))
+        } else if CommandTable.needsCounts(request.words), view.awaitsCounts {
+            return awaitingCounts.append((request, session))
         } else if request.words == ServiceReport.words {
             reply = recordServiceReport(request)
         } else if request.words == ReachabilityReport.words {
@@ -39,6 +41,14 @@ extension MonitorCore {
             }
         }
         process.send(.commandReply(reply), to: session)
+    }
+
+    /// Executes the commands that have waited for the counts of PGs, once they have arrived or are overdue.
+    func resumeCommandsAwaitingCounts() {
+        guard !awaitingCounts.isEmpty, !view.awaitsCounts else { return }
+        let waiting = awaitingCounts
+        awaitingCounts = []
+        for (request, session) in waiting where sessions[session] != nil { execute(request, from: session) }
     }
 
     /// See `ClusterView.metrics`.

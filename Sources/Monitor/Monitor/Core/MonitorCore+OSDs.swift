@@ -151,6 +151,7 @@ extension MonitorCore {
         if !sessions.isLatest(session) { statistics.journalEnd = max(statistics.journalEnd, known) }
         failureDetector.recordAlive(incarnation, now: process.nowMilliseconds)
         watch.record(statistics, now: process.nowMilliseconds)
+        resumeCommandsAwaitingCounts()
         if statistics.groups.contains(where: { $0.state.contains(.premerge) }) { continueMerging() }
         for pool in Set(statistics.groups.filter { !$0.trimmed.isEmpty }.map(\.group.pool)).sorted() {
             removeTrimmedSnapshots(pool)

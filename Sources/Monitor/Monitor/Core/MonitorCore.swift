@@ -51,6 +51,8 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
     var rebalancing = RebalanceTracker()
     var arbiter = RoomArbiter()
     var usage: UsageHistory
+    /// See `ClusterView.awaitsCounts`.
+    var awaitingCounts: [(request: CommandRequest, session: SessionID)] = []
     lazy var overview = BackgroundQuery(process)
     private var lastTick: UInt64
     private var waiting: [Change] = []
@@ -295,6 +297,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         if journals.isDue(now: now) { enqueue(.journals) }
         grantPendingTickets()
         watchQuotas()
+        resumeCommandsAwaitingCounts()
         if view.widerDomains != nil || map.crush.lacksDisks { enqueue(.widenDomains) }
         if view.areMonitorsToChange { enqueue(.joiningMonitors) }
         checkHealthChanges()

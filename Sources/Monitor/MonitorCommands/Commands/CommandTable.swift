@@ -72,6 +72,12 @@ package enum CommandTable {
         return formats
     }()
 
+    private static let needingCounts = Set(
+        ClusterCommands.all.map { $0.entry }.filter(\.needsCounts).flatMap(\.spellings))
+
+    /// See `CommandEntry.needsCounts`.
+    package static func needsCounts(_ words: [String]) -> Bool { needingCounts.contains(fullCommand(words)) }
+
     /// The handler for these words; `pool …` is short for `osd pool …`.
     package static func find(_ words: [String]) -> Function? {
         functions[fullCommand(words)]

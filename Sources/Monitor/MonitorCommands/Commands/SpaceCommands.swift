@@ -8,7 +8,7 @@ enum SpaceCommands {
         typealias Reply = SpaceReport
         static let entry = CommandEntry(
             "df", "Show how full the cluster and its pools are.", root: "stats",
-            script: CephFormat(.programsOfCeph, freeForScripts))
+            script: CephFormat(.programsOfCeph, freeForScripts), needsCounts: true)
         @Argument(help: "`detail` for the quotas, compression, and the data that is not encoded yet.") var detail:
             Detail?
         /// Sent by `rados df`.
@@ -68,6 +68,8 @@ enum SpaceCommands {
                     availRaw: pool.rawBytes(of: available, replicated: 0), rd: traffic.reads,
                     rdBytes: traffic.readBytes, wr: traffic.writes, wrBytes: traffic.writtenBytes))
             report.stats.compression = savings.total
+            let unreported = view.pgStates.unreported(in: pool).count
+            if unreported > 0 { report.unreportedPgs = unreported }
             if pool.erasure != nil { report.stats.storedReplicated = contents.replicatedBytes }
             return report
         }

@@ -44,7 +44,10 @@ struct MetricInputs {
     init(_ view: ClusterView) {
         self.view = view
         health = view.health
-        space = SpaceCommands.report(view)
+        var space = SpaceCommands.report(view)
+        // A gap in a series fires no alert, unlike a pool that seems to lose its data.
+        if view.awaitsCounts { space.pools.removeAll { $0.unreportedPgs != nil } }
+        self.space = space
         data = view.dataCounts
         pgs = view.map.poolsInOrder.map { ($0, view.states(of: $0)) }
         osds = view.map.osdsInOrder.map { id, record in

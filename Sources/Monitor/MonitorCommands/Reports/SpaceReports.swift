@@ -41,9 +41,12 @@ extension SpaceReport {
             ] + (withQuotas ? details : [])
         }
         let classes = statsByClass.sorted { $0.key < $1.key }.map { row($0.key, $0.value) }
+        let notes = pools.compactMap { pool in
+            pool.unreportedPgs.map { "pool '\(pool.name)' may hold more: \($0) of its PGs have not reported\n" }
+        }
         return "--- RAW STORAGE ---\n" + TextFormat.table(rawTitles, classes + [row("TOTAL", stats)])
             + "\n--- POOLS ---\n"
-            + TextFormat.table(titles, rows)
+            + TextFormat.table(titles, rows) + notes.joined()
     }
 }
 

@@ -34,8 +34,9 @@ final class SpaceOracle {
         query = isDue ? run.site.cluster.begin("df") : nil
     }
 
+    /// The pools whose counts claim to be complete.
     private func pools(of report: SpaceReport?) -> [(pool: Pool, stats: SpaceReport.Pool.Stats)] {
-        (report?.pools ?? []).compactMap { row in
+        (report?.pools ?? []).filter { $0.unreportedPgs == nil }.compactMap { row in
             run.map.poolsInOrder.first { $0.id.rawValue == row.id }.map { ($0, row.stats) }
         }
     }
@@ -59,16 +60,19 @@ final class SpaceOracle {
         guard lastEpoch.time < run.ago(seconds: 5) else { return }
         for (pool, stats) in pools(of: last) where pool.erasure == nil && pool.id != SimulatedCluster.pool {
             guard let (objects, allocated) = run.site.cluster.contents(of: pool, withSpace: true) else { continue }
+            let used = Int(stats.bytesUsed) / Int(pool.size)
             let detail =
-                "\(pool.name) has \(objects) objects in \(allocated) bytes, and df shows \(stats.objects) in \(stats.stored)"
+                "\(pool.name) has \(objects) objects in \(allocated) bytes, and df shows \(stats.objects) with "
+                + "\(stats.stored) in \(used)"
             if abs(objects - Int(stats.objects)) > Self.slack.objects {
                 run.report(.space, "df counts other objects than there are", detail)
             }
-            guard stats.compression.storedBytes == 0 else { continue }
+            // Below that level, `df` sums the sizes of objects.
+            guard run.map.supports(.spaceCounts), stats.compression.storedBytes == 0 else { continue }
             if stats.stored > allocated * 3 / 2 + Self.slack.bytes {
                 run.report(.space, "df counts holes as data", detail)
             }
-            if allocated > Int(stats.stored) * 3 / 2 + Self.slack.bytes {
+            if allocated > used * 3 / 2 + Self.slack.bytes {
                 run.report(.space, "df leaves out allocated space", detail)
             }
         }
