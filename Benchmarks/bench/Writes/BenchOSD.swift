@@ -18,6 +18,9 @@ final class BenchOSD: OSDEnvironment {
     /// Time in nanoseconds and allocations of its turns.
     var used = (time: UInt64(0), allocations: UInt64(0))
 
+    /// The clock stops here, so that leases do not expire.
+    var lastMillisecond = UInt64.max
+
     init(_ id: OSDID, directory: String, cluster: WriteBench) throws {
         self.id = id
         self.cluster = cluster
@@ -47,7 +50,7 @@ final class BenchOSD: OSDEnvironment {
 
     var times: FailureTimeouts { FailureTimeouts() }
     var tuning: PGTuning { PGTuning() }
-    var nowMilliseconds: UInt64 { nanoseconds() / 1_000_000 }
+    var nowMilliseconds: UInt64 { min(nanoseconds() / 1_000_000, lastMillisecond) }
     var wallNanoseconds: UInt64 { nanoseconds() }
 
     func send(_ message: Message, to session: SessionID) {

@@ -128,15 +128,29 @@ final class WriteBench {
         var random = BenchGenerator()
         let zeros = Bytes(repeating: 0, count: StoreBench.blockSize)
         try run(until: Self.readBlocks, depth: depth) { send(&random) { .write(offset: $0, data: zeros) } }
+        try grantLeases()
         try run(until: Self.readBlocks + times, depth: depth) {
             if begun % Self.readBlocks == 0 { random = BenchGenerator() }
             send(&random) { .read(offset: $0, length: UInt32(StoreBench.blockSize)) }
         }
     }
 
+    /// Stops the clocks, and lets the OSDs exchange heartbeats.
+    private func grantLeases() throws {
+        for osd in osds { osd.lastMillisecond = osd.nowMilliseconds }
+        for _ in 0..<4 {
+            for osd in osds { osd.core.tick() }
+            for osd in osds { try osd.turn() }
+        }
+    }
+
     /// Calls `request` to keep `depth` requests in flight, until `total` are done.
     private func run(until total: UInt64, depth: UInt64, _ request: () -> Void) throws {
+        var idleTurns = 0
         while done < total {
+            let before = done
+            defer { idleTurns = done == before ? idleTurns + 1 : 0 }
+            if idleTurns == 10_000_000 { Bench.fail("the OSDs do not answer") }
             while begun < min(total, done + depth) { request() }
             for osd in osds {
                 let (began, allocations) = (nanoseconds(), allocation_count())
