@@ -65,12 +65,12 @@ package struct PGStates {
     }
 
     /// The PGs of a pool that may have data, and that no primary has counted for this leader yet.
-    package func unreported(in pool: Pool) -> [PGTable.PG] {
+    package func unreported(in pool: Pool) -> [PGID] {
         guard pool.created < watch.start.epoch else { return [] }
         return zip(pool.groups, pgs.pgs[pool.id] ?? []).filter { id, pg in
             let isOfEarlierRelease = report(of: id, pg).map { $0.counts.details == nil } ?? false
             return !isOfEarlierRelease && watch.space.counts(of: id, bits: pg.bits) == nil
-        }.map(\.1)
+        }.map(\.0)
     }
 
     /// For each set of OSDs, the number of PGs that it serves or should hold. While one of these OSDs is down, PGs that

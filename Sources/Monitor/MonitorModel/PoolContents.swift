@@ -31,10 +31,14 @@ extension ClusterView {
     /// How long a new leader holds back the counts of pools, in milliseconds. OSDs report as soon as they have connected.
     package static let countTimeout: UInt64 = 5000
 
-    /// True while a new leader expects the first counts of some PGs.
-    package var awaitsCounts: Bool {
-        nowMilliseconds < watch.start.time + Self.countTimeout
-            && map.pools.values.contains { pgStates.unreported(in: $0).contains { $0.placement.primary != nil } }
+    /// True while a new leader expects the first reports of some OSDs or PGs.
+    package var awaitsCounts: Bool { nowMilliseconds < watch.start.time + Self.countTimeout && missingReport != nil }
+
+    /// An OSD or a PG that runs, and has not told a new leader its space; nil if there is none.
+    private var missingReport: String? {
+        if let osd = watch.awaited.min() { return "\(osd)" }
+        return map.poolsInOrder.lazy.flatMap(pgStates.unreported).first { pgs[$0]?.placement.primary != nil }
+            .map { "pg \($0)" }
     }
 
     package func contents(of pool: Pool) -> PoolContents {
@@ -57,20 +61,15 @@ extension ClusterView {
         measuredSpace(of: pool)?.usedBytes ?? PoolSavings(of: pool, self).spaceUsed(by: contents(of: pool).rawBytes)
     }
 
-    /// A PG whose size is not known well enough to decide where it fits; nil if there is none. From level 12, that includes
-    /// PGs whose stores are still counting.
-    package var uncountedPG: PGID? {
+    /// What is not known well enough to decide where data fits; nil if all is. From level 12, that includes PGs whose
+    /// stores are still counting.
+    package var uncountedPart: String? {
         for pool in map.poolsInOrder {
-            let hasData = measuredSpace(of: pool)?.usedBytes ?? 0 > 0
-            for (state, pg) in zip(states(of: pool), pgStates.counts(of: pool)) {
+            for (id, pg) in zip(pool.groups, pgStates.counts(of: pool)) where pg.counts.objects > 0 {
                 guard let details = pg.counts.details else { continue }
-                // A PG counts nothing while it peers, and a new leader knows no earlier count.
-                guard
-                    pg.counts.objects > 0 || details.isPartial && hasData && state.reported?.contains(.peering) == true
-                else { continue }
-                if details.isPartial || !details.isMeasured && map.supports(.spaceCounts) { return state.id }
+                if details.isPartial || !details.isMeasured && map.supports(.spaceCounts) { return "pg \(id)" }
             }
         }
-        return nil
+        return missingReport
     }
 }

@@ -29,8 +29,8 @@ extension ClusterView {
         if let state = states.first(where: { $0.reported?.isActiveClean != true }) {
             return "pg \(state.id) is \(state.name)"
         }
-        let counting = states.first { $0.statistics?.counts.details?.isPartial == true }?.id ?? uncountedPG
-        return counting.map { "the space of pg \($0) is being counted" }
+        let counting = states.first { $0.statistics?.counts.details?.isPartial == true }.map { "pg \($0.id)" }
+        return (counting ?? uncountedPart).map { "the space of \($0) is being counted" }
     }
 
     /// Finds an OSD that would be nearly full under the map `other`, and returns it with its projected usage ratio.

@@ -108,6 +108,17 @@ import Wire
         #expect(unreported < 64 && pool.stats.objects == 16 * UInt64(64 - unreported))
     }
 
+    @Test(arguments: 0...3) func newLeaderAcceptsNoDrainBeforeAllOSDsHaveReported(reporting: Int) throws {
+        var (world, osds) = try cluster(hosts: 4)
+        osds = try restart(world, osds)
+        try report(world, Array(osds.prefix(reporting)), allocated: 160)
+        world.ask(world.open(.client), 1, "host drain", ["host": "host0"])
+        world.advance(5000)
+        #expect(world.ends == [EAGAIN])
+        try report(world, osds, allocated: 160)
+        #expect(try world.run("host drain", ["host": "host0"]).errno == ENOSPC)
+    }
+
     @Test func primaryThatLacksObjectsReportsNoFreedSpace() throws {
         let (world, osds) = try cluster()
         #expect(try world.run("osd down", ["ids": "0"]).errno == 0)

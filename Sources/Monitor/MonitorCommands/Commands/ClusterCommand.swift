@@ -51,13 +51,11 @@ package struct CommandEntry: Sendable {
     package let isShown: Bool
     /// The command's output form for scripts written for Ceph, if it has a separate one.
     let script: CephFormat?
-    /// True if the command reports or judges what pools hold. A new leader then waits for the counts of the PGs.
-    let needsCounts: Bool
 
     /// `wireCommand` is for a command that is an alias of an existing one, which all monitors know.
     init(
         _ words: String, _ help: String, discussion: String = "", aliases: [String] = [], wireCommand: String? = nil,
-        root: String = "report", isShown: Bool = true, script: CephFormat? = nil, needsCounts: Bool = false
+        root: String = "report", isShown: Bool = true, script: CephFormat? = nil
     ) {
         let parts = words.split(separator: " ")
         self.words = words
@@ -70,7 +68,6 @@ package struct CommandEntry: Sendable {
         self.root = root
         self.isShown = isShown
         self.script = script
-        self.needsCounts = needsCounts
     }
 
     /// The argument that asks the monitor for `program`'s output format; nil if the reply is the same for all programs.

@@ -3,6 +3,12 @@ package protocol CommandHandler: CommandArguments {
     /// The report that is returned in addition to the message.
     associatedtype Reply: Report = NoReport
     static var function: CommandTable.Function { get }
+    /// True if the command reports or judges how much data there is. A new leader then waits for the counts.
+    static var needsCounts: Bool { get }
+}
+
+extension CommandHandler {
+    package static var needsCounts: Bool { false }
 }
 
 /// A query, answered immediately from the committed state.

@@ -72,11 +72,14 @@ package enum CommandTable {
         return formats
     }()
 
-    private static let needingCounts = Set(
-        ClusterCommands.all.map { $0.entry }.filter(\.needsCounts).flatMap(\.spellings))
-
-    /// See `CommandEntry.needsCounts`.
-    package static func needsCounts(_ words: [String]) -> Bool { needingCounts.contains(fullCommand(words)) }
+    /// See `CommandHandler.needsCounts`.
+    package static func needsCounts(_ words: [String]) -> Bool {
+        switch find(words) {
+        case .read(let query): query.needsCounts
+        case .change(let change): change.needsCounts
+        case .metadataServer, nil: false
+        }
+    }
 
     /// The handler for these words; `pool …` is short for `osd pool …`.
     package static func find(_ words: [String]) -> Function? {

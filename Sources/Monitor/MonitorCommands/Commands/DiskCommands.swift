@@ -50,6 +50,7 @@ enum DiskCommands {
     /// Moves all data off OSDs for good, unless the others cannot hold it. Their weight becomes 0, too. Otherwise their
     /// removal would change the weight of their host, and move data again.
     struct Drain: ChangeHandler {
+        static let needsCounts = true
         var osds: [String]
 
         func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {

@@ -45,10 +45,10 @@ struct DrainCapacity {
                 guard slots >= min(before, Int(pool.size)) else { throw tooFewDomains(slots, in: pool) }
             }
         }
-        if let pg = view.uncountedPG {
+        if let part = view.uncountedPart {
             throw CommandFailure(
                 EAGAIN,
-                "the space of pg \(pg) is still being counted, so the data of \(name) may not fit: try again later")
+                "the space of \(part) is still being counted, so the data of \(name) may not fit: try again later")
         }
         guard let (osd, share) = view.overfilledOSD(in: remainingMap) else { return }
         throw CommandFailure(

@@ -16,6 +16,7 @@ enum HostCommands {
 
     /// Marks all OSDs of a host out, unless the other OSDs cannot hold their data. With `undo`, marks them in again.
     struct Drain: ChangeHandler {
+        static let needsCounts = true
         var undo = false
         var host: String
 

@@ -7,8 +7,8 @@ import Wire
 enum QuotaCommands {
     struct Change: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry(
-            "osd pool set-quota", "Limit the data of a pool. At the limit, writes that need space fail with EDQUOT.",
-            needsCounts: true)
+            "osd pool set-quota", "Limit the data of a pool. At the limit, writes that need space fail with EDQUOT.")
+        static let needsCounts = true
         @Argument(help: "The pool's name.") var name: Name
         @Argument(help: "max_bytes or max_objects.") var field: String
         @Argument(help: "The limit, bytes with suffix K, M, G or T; 0 for none.") var value: String
@@ -46,8 +46,8 @@ enum QuotaCommands {
     }
 
     struct Show: ClusterCommand, ReportHandler {
-        static let entry = CommandEntry(
-            "osd pool get-quota", "Show the quota of a pool, and how much it has stored.", needsCounts: true)
+        static let entry = CommandEntry("osd pool get-quota", "Show the quota of a pool, and how much it has stored.")
+        static let needsCounts = true
         @Argument(help: "The pool's name.") var name: Name
         static let wire: WireFields = ["name": "pool"]
 

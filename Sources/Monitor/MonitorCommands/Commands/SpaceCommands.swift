@@ -8,7 +8,8 @@ enum SpaceCommands {
         typealias Reply = SpaceReport
         static let entry = CommandEntry(
             "df", "Show how full the cluster and its pools are.", root: "stats",
-            script: CephFormat(.programsOfCeph, freeForScripts), needsCounts: true)
+            script: CephFormat(.programsOfCeph, freeForScripts))
+        static let needsCounts = true
         @Argument(help: "`detail` for the quotas, compression, and the data that is not encoded yet.") var detail:
             Detail?
         /// Sent by `rados df`.
