@@ -105,7 +105,8 @@ final class CephPeers {
         {
         case .perform(let operation): osd.receive(operation, from: client)
         case .answer(let message): try record(message)
-        case .postponed: continueWaiting()
+        case .needsLookup: continueWaiting()
+        case .postponed: break
         }
     }
 

@@ -159,7 +159,8 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
             switch outcome {
             case .perform(let operation): core.received(.operation(operation), from: session)
             case .answer(let answer): connections.send(answer, to: session)
-            case .postponed: if request.mayNeedLookup { resumeReadyRequests(of: session) }
+            case .needsLookup: resumeReadyRequests(of: session)
+            case .postponed: break
             }
         } catch { disconnectClient(session, because: "\(error)") }
     }
@@ -175,13 +176,5 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
         connections.report("ended the connection of a Ceph client: \(reason)")
         connections.close(session)
         closed(session)
-    }
-}
-
-extension CephObjectRequest {
-    /// False for plain reads and writes, so that each new one does not cause a scan of all waiting requests.
-    fileprivate var mayNeedLookup: Bool {
-        let codes: [CephOperation.Code] = [.call, .rollBack, .copyFrom, .copyFromWithTruncation]
-        return operations.contains { operation in codes.contains { $0.rawValue == operation.code } }
     }
 }

@@ -19,7 +19,9 @@ package struct CephRequests {
         case perform(OperationRequest)
         /// Send this reply.
         case answer(CephMessage)
-        /// The request waits for a lookup, or for an earlier request on the object. See `takeDue`.
+        /// The request waits for a lookup, which `takeDue` starts.
+        case needsLookup
+        /// The request waits for an earlier request on the object.
         case postponed
     }
 
@@ -116,7 +118,7 @@ package struct CephRequests {
         }
         let since = clients[session]?.queue.pending[id.number]?.since ?? now
         let isDue = clients[session]?.queue.add(CephQueue.Pending(request, translation, since: since), now: now)
-        return isDue == true ? .perform(translation.request) : .postponed
+        return isDue == true ? .perform(translation.request) : translation.lookup == nil ? .postponed : .needsLookup
     }
 
     private static func refusalReply(to request: CephObjectRequest, _ refusal: CephPlan.Refusal, epoch: Epoch)
