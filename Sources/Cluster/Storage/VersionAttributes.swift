@@ -11,6 +11,14 @@ package enum VersionAttributes {
 
     package static let blockSize = 4096
     fileprivate static let maxBlocks = Int(StorageLimits.objectSize) / blockSize
+
+    /// The sequence in a head's `snapshots`. One that cannot be decoded counts as newer than all snapshots.
+    package static func sequence(in attribute: Bytes?) -> SnapID {
+        guard let attribute else { return .none }
+        var reader = ByteReader(attribute)
+        let found = try? reader.versioned("snapshots", supported: 1) { r, _ throws(WireError) in try r.readU64() }
+        return found.map { SnapID($0) } ?? .head
+    }
 }
 
 /// The blocks in which a version equals the next older one.

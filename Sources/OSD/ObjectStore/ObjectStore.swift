@@ -55,6 +55,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     let workingSet: WorkingSet<Device, Keys>
     let ledger = SpaceLedger()
     let counter: SpaceCounter<Device, Keys>
+    let index: ImageIndex<Keys>
     let keyEditor: KeyEditor<Device, Keys>
     let bounds: RecordBounds<Device, Keys>
     let reader: DataReader<Device>
@@ -121,6 +122,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
             writeback: writeback, metadata: metadata, allocator: allocator, options: options)
         counter = SpaceCounter(
             ledger: ledger, metadata: metadata, allocator: allocator, workingSet: workingSet, options: options)
+        index = ImageIndex(metadata: metadata, ledger: ledger)
         keyEditor = KeyEditor(geometry: geometry, metadata: metadata, workingSet: workingSet, ledger: ledger)
         bounds = RecordBounds(geometry: geometry, metadata: metadata, workingSet: workingSet)
         reader = DataReader(

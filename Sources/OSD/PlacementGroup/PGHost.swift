@@ -86,8 +86,8 @@ public protocol PGStore: AnyObject {
     func omap(of object: ObjectID, after: Bytes, prefix: Bytes, limit: Int) -> OmapPage
     /// Bytes that the store logs for an object's omap when it clones the object; counting stops once it passes `limit`.
     func omapSize(of object: ObjectID, limit: Int) -> Int
-    /// Objects of the range after `after`, in storage order, at most `limit`.
-    func objects(in range: ObjectRange, after: ObjectID?, limit: Int) -> [ObjectID]
+    /// The next page of a listing.
+    func objects(matching query: ObjectQuery) -> ObjectPage
     /// How many objects of the range there are after `after`, counting `limit` at most.
     func count(in range: ObjectRange, after: ObjectID?, limit: Int) -> ObjectCount
     /// Keys of the PG in `from ..< to`, in order, at most `limit`.
@@ -203,6 +203,11 @@ extension PGBudget {
 }
 
 extension PGStore {
+    /// Objects of the range after `after`, in storage order, at most `limit`.
+    public func objects(in range: ObjectRange, after: ObjectID?, limit: Int) -> [ObjectID] {
+        objects(matching: ObjectQuery(range, prefix: .empty, after: after, limit: limit)).objects
+    }
+
     /// All keys of the PG in `from ..< to`, in order.
     func pgKeys(_ pg: PGID, from: Bytes, to: Bytes) -> [KeyValue] {
         pgKeys(pg, from: from, to: to, limit: .max)

@@ -12,6 +12,9 @@ struct CountCheck {
     /// Takes the stored keys. Call this before the others.
     func load(key: Bytes, value: Bytes) throws(WireError) { try stored.load(key: key, value: value) }
 
+    /// Whether the store has counted and indexed the object.
+    func covers(_ id: ObjectID) -> Bool { stored.covers(id) }
+
     private mutating func count(for id: ObjectID, _ change: (inout SpaceCount) -> Void) {
         if stored.covers(id) { change(&found[SpaceLedger.Bucket(of: id), default: SpaceCount()]) }
     }

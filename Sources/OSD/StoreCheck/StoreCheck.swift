@@ -66,7 +66,8 @@ package struct StoreContents: Hashable, Sendable, Codable {
 }
 
 /// Checks a store that no process has open: every key decodes and belongs to something, no unit belongs to two objects
-/// or is outside the device, the map of units and the counts of space agree with the records, and every block of data matches its checksum.
+/// or is outside the device, the map of units, the counts of space and the index of images agree with the records, and every
+/// block of data matches its checksum.
 ///
 /// The journal is replayed first, as at every startup: until then, the keys do not show what the store contains.
 /// Nothing else is written. Needs memory for every object, and eight bytes for every unit.
@@ -110,6 +111,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     /// The totals according to the records.
     private var totals = CompressedTotals()
     private var counts = CountCheck()
+    private var index = IndexCheck()
 
     /// Finds the superblock; throws when there is none.
     package init(device: Device, keys: Keys, report: @escaping (StoreFinding) -> Void) throws(StoreError) {
@@ -137,6 +139,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
             try forEach(tag) { check, key, value throws(WireError) in try check.counts.load(key: key, value: value) }
         }
         try checkObjects()
+        try checkIndex()
         try checkOmaps()
         try readReferences()
         try readAllocationMap()
@@ -254,9 +257,20 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
             if let other = check.owners[record.number] {
                 check.reportFinding(.metadata, id, "it has the number \(record.number) of object \(other.id)")
             }
+            if check.counts.covers(id), !check.index.addObject(id, key: key, record, in: check.keys) {
+                check.reportFinding(.metadata, id, "the index of images does not list it correctly")
+            }
             check.counts.addObject(id, record, bytes: key.count + value.count)
             check.owners[record.number] = Owner(id: id, size: record.size, mayHaveOmap: record.mayHaveOmap)
         }
+    }
+
+    private mutating func checkIndex() throws(StoreError) {
+        for tag in [StoreKeys.indexTag, StoreKeys.changeTag] {
+            try forEach(tag) { check, _, _ in check.index.addStoredKey() }
+        }
+        guard index.strayKeys > 0 else { return }
+        reportFinding(.orphan, nil, "the index of images has \(index.strayKeys) keys that match no object")
     }
 
     private mutating func checkOmaps() throws(StoreError) {

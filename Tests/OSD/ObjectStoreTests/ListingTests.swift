@@ -53,19 +53,19 @@ import Wire
         let range = ObjectRange(pool: PoolID(1), seed: 0, bits: 0)
         for prefix in ["", "r", "r\0", "r\0a", "rbd", "rbd_data.1.", "rbd_data.", "x", "rbd_header.12"] {
             let expected = ids.filter { $0.name.description.utf8.starts(with: prefix.utf8) }.sorted()
-            for examining in 1...8 {
+            for limit in 1...8 {
                 var found: [ObjectID] = []
                 var after: ObjectID?
                 var calls = 0
                 repeat {
                     let part = try harness.store.list(
-                        range, prefix: Bytes(prefix), after: after, limit: 2, examining: examining)
-                    #expect(part.objects.count <= min(2, examining))
+                        ObjectQuery(range, prefix: Bytes(prefix), after: after, limit: limit))
+                    #expect(part.objects.count <= limit)
                     found += part.objects
                     after = part.last
                     calls += 1
                 } while after != nil && calls < 20
-                #expect(found == expected, "\(prefix.debugDescription), \(examining) at a time")
+                #expect(found == expected, "\(prefix.debugDescription), \(limit) at a time")
             }
         }
     }

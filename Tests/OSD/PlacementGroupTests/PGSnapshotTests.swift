@@ -63,7 +63,7 @@ import Wire
         {
             var request = script.request(steps, on: object)
             request.snap = snap
-            if request.isWrite { request.context = context ?? self.context }
+            request.context = context ?? (request.isWrite ? self.context : .none)
             let number = script.send(request)
             script.drain()
             return script.replies[number]
@@ -153,6 +153,19 @@ import Wire
         setup.write("two", SnapContext.none)
         #expect(setup.versions() == [.head])
         #expect(setup.read(at: setup.live[0]) == "two")
+    }
+
+    @Test func listingOfChangesSinceARemovedSnapshotIsRefused() {
+        let setup = Setup()
+        setup.write("one")
+        let (base, end) = (setup.makeSnapshot(), setup.makeSnapshot())
+        let (listing, both) = (ObjectOperation.listObjects(after: nil, prefix: .empty, limit: 10), setup.context)
+        #expect(setup.run([listing], at: .none, both)?.outcome == .done(errno: 0))
+        setup.remove(end)
+        #expect(setup.run([listing], at: .none, both)?.outcome == .done(errno: Errno.stale))
+        setup.remove(base)
+        let first = SnapContext(sequence: base, snaps: [base])
+        #expect(setup.run([listing], at: .none, first)?.outcome == .done(errno: Errno.stale))
     }
 
     @Test func removedObjectWithClonesLeavesWhiteout() {

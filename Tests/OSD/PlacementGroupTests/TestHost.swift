@@ -227,6 +227,11 @@ final class TestHost: PGHost, ShardHolderHost {
         }
         return OmapPage(entries.sorted { $0.key < $1.key }.map { KeyValue($0.key, $0.value) }, limit: limit)
     }
+    func objects(matching query: ObjectQuery) -> ObjectPage {
+        let examined = objects(in: query.range, after: query.after, limit: query.limit)
+        return ObjectPage(
+            objects: examined.filter(query.admits), last: examined.count == query.limit ? examined.last : nil)
+    }
     func objects(in range: ObjectRange, after: ObjectID?, limit: Int) -> [ObjectID] {
         let within = store.current.objects.keys.filter { id in range.contains(id) && (after.map { id > $0 } ?? true) }
         return Array(within.sorted().prefix(limit))

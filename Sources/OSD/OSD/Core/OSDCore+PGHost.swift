@@ -162,8 +162,8 @@ extension OSDCore: PGHost {
         readOrStop { () throws(StoreError) in try environment.store.omapSize(object, limit: limit) } ?? 0
     }
 
-    public func objects(in range: ObjectRange, after: ObjectID?, limit: Int) -> [ObjectID] {
-        readOrStop { () throws(StoreError) in try environment.store.list(range, after: after, limit: limit) } ?? []
+    public func objects(matching query: ObjectQuery) -> ObjectPage {
+        readOrStop { () throws(StoreError) in try environment.store.list(query) } ?? ObjectPage()
     }
 
     public func count(in range: ObjectRange, after: ObjectID?, limit: Int) -> ObjectCount {

@@ -16,7 +16,7 @@ extension ObjectStore {
     /// The size of the metadata store's files.
     public var metadataBytes: Int { keys.storedBytes }
 
-    /// Counts the next objects of an earlier format, at the rewriter's pace.
+    /// Counts and indexes the next objects of an earlier format, at the rewriter's pace.
     func advanceCounting() {
         guard stopReason == nil, counter.isStepDue(committedLSN: journal.committedLSN), rewriter.admitOtherStep() else {
             return
@@ -32,6 +32,7 @@ extension ObjectStore {
         guard let objects = try counter.nextStep(with: load) else { return }
         try logKeyChanges { (batch, writer: inout KeyBatchWriter) throws(StoreError) in
             try counter.count(objects, batch, &writer)
+            for object in objects.joined() { index.add(object, &writer) }
         }
     }
 }

@@ -70,6 +70,7 @@ final class SpaceCounter<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Sets an attribute of an existing object, or with nil removes it.
     func setAttribute(_ name: Name, of object: CachedObject, to value: Bytes?) throws(StoreError) {
+        if name == VersionAttributes.snapshots { object.rememberSequence() }
         try recount(ledger.covers(object.id) ? object.unitsRecounted(bySetting: name, to: value) : nil, of: object) {
             if let value {
                 object.record?.set(name, value)

@@ -37,6 +37,11 @@ final class CachedObject {
     /// The size of the record and its key before the transaction; 0 if there was none.
     private var storedRecordBytes = 0
 
+    /// True once the transaction may have changed the object's `IndexEntry`.
+    private(set) var mayChangeIndex = false
+    /// The sequence before that; nil if the object did not exist.
+    private var formerSequence: SnapID?
+
     // The state of `ObjectCache`.
     /// The `weight` that is counted towards the limit of the cache.
     var countedWeight = 0
@@ -64,9 +69,21 @@ final class CachedObject {
 
     /// Replaces the record and drops all units, when the object is removed or created empty.
     func replace(with new: ObjectRecord?) {
+        rememberSequence()
         countChange.add(contentCount, times: -1)
         if packedWeight > 0 { for index in 0..<unitCount { recordCorrection(of: nil, at: index) } }
         (record, units, positions, storedUnitsEnd, unloaded, packedWeight) = (new, [], [], 0, 0, 0)
+    }
+
+    /// Call this before the record's `snapSequence` changes.
+    func rememberSequence() {
+        if !mayChangeIndex { (formerSequence, mayChangeIndex) = (record?.snapSequence, true) }
+    }
+
+    /// The sequence before the transaction, if `mayChangeIndex`. Call this when it ends.
+    func takeFormerSequence() -> SnapID? {
+        mayChangeIndex = false
+        return formerSequence
     }
 
     // MARK: Units

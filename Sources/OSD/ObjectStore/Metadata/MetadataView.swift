@@ -200,34 +200,18 @@ final class MetadataView<Keys: KeyValueStore> {
 
     // MARK: - Listing
 
-    func list(
-        _ range: ObjectRange, prefix: Bytes, after: ObjectID? = nil, limit: Int, examining: Int
-    ) throws(StoreError) -> ObjectListing {
-        let (lower, end) = bounds(range, after: after)
-        var found: [Bytes] = []
-        var last: Bytes?
-        var examined = 0
-        let wanted = StoreKeys.escaped(prefix)
-        if limit > 0, examining > 0, lower < end {
-            try scan(from: lower, to: end) { key, _ in
-                examined += 1
-                last = key
-                if StoreKeys.hasName(key, beginningWith: wanted) { found.append(key) }
-                return found.count < limit && examined < examining
-            }
+    func list(_ query: ObjectQuery) throws(StoreError) -> ObjectPage {
+        let (lower, end) = bounds(query.range, after: query.after)
+        guard query.limit > 0, lower < end else { return ObjectPage() }
+        var (page, examined) = (ObjectPage(), 0)
+        let wanted = StoreKeys.escaped(query.prefix)
+        try forEach(from: lower, to: end) { key, _ throws(WireError) in
+            examined += 1
+            if StoreKeys.hasName(key, beginningWith: wanted) { page.objects.append(try StoreKeys.objectID(key)) }
+            if examined == query.limit { page.last = try StoreKeys.objectID(key) }
+            return page.last == nil
         }
-        let isTruncated = found.count == limit || examined == examining
-        var result = ObjectListing()
-        do throws(WireError) {
-            result.objects.reserveCapacity(found.count)
-            for key in found { result.objects.append(try StoreKeys.objectID(key)) }
-            if isTruncated {
-                result.last = try last.map { key throws(WireError) in try StoreKeys.objectID(key) } ?? after
-            }
-        } catch {
-            throw StoreError(.failed, "metadata store: \(error)")
-        }
-        return result
+        return page
     }
 
     func count(_ range: ObjectRange, after: ObjectID? = nil, limit: Int) throws(StoreError) -> ObjectCount {

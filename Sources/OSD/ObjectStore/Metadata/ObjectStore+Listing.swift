@@ -1,14 +1,6 @@
 import Storage
 import Wire
 
-/// The result of an object listing.
-public struct ObjectListing: Sendable {
-    /// The objects found, in the order of the range.
-    public var objects: [ObjectID] = []
-    /// The last object examined, to continue after it; nil when the range is done.
-    public var last: ObjectID?
-}
-
 /// Which objects exist, and where they hold data. These calls are synchronous, like all metadata reads.
 ///
 /// The objects of a PG are one range in the order of their bit-reversed hashes. When a PG is split, it keeps the first
@@ -17,16 +9,14 @@ public struct ObjectListing: Sendable {
 extension ObjectStore {
     /// Up to `limit` objects of the range in their order, those after `after`.
     public func list(_ range: ObjectRange, after: ObjectID? = nil, limit: Int) throws(StoreError) -> [ObjectID] {
-        try list(range, prefix: .empty, after: after, limit: limit, examining: .max).objects
+        try metadata.list(ObjectQuery(range, prefix: .empty, after: after, limit: limit)).objects
     }
 
-    /// Up to `limit` objects of the range whose names begin with `prefix`, in the order of the range, after `after`.
-    /// Examines at most `examining` objects, since those with the prefix may be anywhere in the range. The listing says
-    /// where to continue.
-    public func list(
-        _ range: ObjectRange, prefix: Bytes, after: ObjectID? = nil, limit: Int, examining: Int
-    ) throws(StoreError) -> ObjectListing {
-        try metadata.list(range, prefix: prefix, after: after, limit: limit, examining: examining)
+    /// The next page of a query. It comes from the index if that has the prefix. Otherwise objects with the prefix may be
+    /// anywhere in the range, so a page may be empty although more follow.
+    public func list(_ query: ObjectQuery) throws(StoreError) -> ObjectPage {
+        if let page = try index.list(query) { return page }
+        return try metadata.list(query)
     }
 
     /// The pools of which the store has shards, in order.

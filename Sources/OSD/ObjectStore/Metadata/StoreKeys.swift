@@ -11,6 +11,7 @@ import Wire
 /// | `M` object number, key | omap value |
 /// | `Q` pool (u64), first bits of the reversed hash (u16) | format 8: `SpaceCount`; see `SpaceLedger` |
 /// | `K` | format 8: the `O` key up to which objects are counted; nothing once all are |
+/// | `I`, `J` | format 8: the data objects of images; see `IndexEntry` |
 /// | `A` number of a page (u32) | format 6: `MapPage` |
 /// | `B` unit number (u32) | format 7: its loose blocks; see `MapPage` |
 /// | `Y` | format 7: nothing; see `MapBacklog` |
@@ -38,6 +39,8 @@ package enum StoreKeys {
     package static let countTag = UInt8(ascii: "Q")
     package static let countedTag = UInt8(ascii: "K")
     static let counted = Bytes([countedTag])
+    package static let indexTag = UInt8(ascii: "I")
+    package static let changeTag = UInt8(ascii: "J")
     package static let omapTag = UInt8(ascii: "M")
     package static let referencesTag = UInt8(ascii: "R")
     package static let pgTag = UInt8(ascii: "G")
@@ -64,7 +67,7 @@ package enum StoreKeys {
     package static let tags = [
         bindingTag, epochTag, holeTag, segmentTag, lostTag, truncationTag, objectTag, unitTag, omapTag, referencesTag,
         pgTag, pageTag, coalescingTag, conversionTag, looseTag, totalsTag, staleMapTag,
-        policyTag, rewriteTag, rejectionsTag, sharedRecordTag, countTag, countedTag,
+        policyTag, rewriteTag, rejectionsTag, sharedRecordTag, countTag, countedTag, indexTag, changeTag,
     ]
 
     private static func makeKey(_ tag: UInt8, _ capacity: Int, _ body: (inout ByteWriter) -> Void) -> Bytes {
@@ -74,7 +77,7 @@ package enum StoreKeys {
         }
     }
 
-    private static func write(_ pool: PoolID, into writer: inout ByteWriter) {
+    static func write(_ pool: PoolID, into writer: inout ByteWriter) {
         // Flipping the sign bit makes negative numbers sort before positive ones.
         writer.writeU64((UInt64(bitPattern: pool.rawValue) ^ (1 << 63)).byteSwapped)
     }
@@ -103,7 +106,7 @@ package enum StoreKeys {
     }
 
     /// Bytes before the name in an object's key.
-    private static let nameOffset = 13
+    static let nameOffset = 13
 
     /// Whether the name in an object's key begins with `prefix`, which must be escaped.
     static func hasName(_ key: Bytes, beginningWith prefix: Bytes) -> Bool {

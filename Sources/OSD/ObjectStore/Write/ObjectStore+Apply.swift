@@ -68,6 +68,7 @@ extension ObjectStore {
         if !isRewrite { rewriter.recordChanges(&writer) }
         if !allocator.compressedTotals.isEmpty { allocator.putChangedTotals(of: workingSet.changedObjects, &writer) }
         counter.putChanges(&writer)
+        index.putChanges(of: workingSet.changedObjects, &writer)
         workingSet.putChangedRecords(&writer)
         allocator.putChangedReferences(&writer)
         if !directWrite.isEmpty, let batch = journal.currentBatch { beginDirectWrite(batch) }

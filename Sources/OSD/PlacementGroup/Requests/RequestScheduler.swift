@@ -160,21 +160,27 @@ final class RequestScheduler<Host: PGHost>: PGComponent<Host>, UsesWatches, Read
     }
 
     /// Lists the PG's objects, for a request with no other steps. The output has the names, the cursor, and the number
-    /// of hash bits that the objects share. That number defines the hash range of the listing.
+    /// of hash bits that the objects share. That number defines the hash range of the listing. With snapshots in
+    /// the request's context, the listing may leave out objects that have not changed since the oldest of them.
     private func handleListRequest(
         _ request: OperationRequest, _ client: SessionID, after: ObjectID?, prefix: Bytes, limit: UInt32
     ) {
         guard request.steps.count == 1, limit > 0 else { return sendReply(request, client, errno: Errno.invalid) }
-        var objects = host.objects(in: range, after: after, limit: Int(limit))
-        if !missing.isEmpty {
-            // Missing objects exist too, so they are listed.
-            let missingItems = missing.keys.filter { object in after.map { object > $0 } ?? true }
-            objects = Array(Set(objects).union(missingItems).sorted().prefix(Int(limit)))
+        // Trimming removes the traces of changes.
+        guard !request.context.snaps.contains(where: isRemoved) else {
+            return sendReply(request, client, errno: Errno.stale)
         }
-        let names = existingHeads(objects, at: request.snap).map(\.name).filter { $0.bytes.starts(with: prefix.array) }
+        let query = ObjectQuery(
+            range, prefix: prefix, after: after, limit: Int(limit), changedSince: request.context.snaps.last ?? .none)
+        var page = host.objects(matching: query)
+        // Missing objects exist too, and may have changed.
+        if !missing.isEmpty { page.include(missing.keys, for: query) }
+        let isPlain = prefix.isEmpty && snapIndex.isEmpty && page.objects.allSatisfy { $0.snap == .head }
+        let names = (isPlain && request.snap == .head ? page.objects : existingHeads(page.objects, at: request.snap))
+            .map(\.name)
         let output = Bytes.encoding(capacity: 64 * names.count + 64) { writer in
             writer.writeArray(names) { $1.encode(into: &$0) }
-            writer.writeOptional(objects.count == Int(limit) ? objects.last : nil) { $1.encode(into: &$0) }
+            writer.writeOptional(page.last) { $1.encode(into: &$0) }
             writer.writeU8(intervals.current.bits)
         }
         let reply = OperationReply(
@@ -186,9 +192,6 @@ final class RequestScheduler<Host: PGHost>: PGComponent<Host>, UsesWatches, Read
     /// any version. Objects that this copy lacks count as existing.
     private func existingHeads(_ objects: [ObjectID], at snap: SnapID) -> [ObjectID] {
         if snap == .none { return objects.filter { $0.snap == .head } }
-        guard !snapIndex.isEmpty || snap != .head || objects.contains(where: { $0.snap != .head }) else {
-            return objects
-        }
         return objects.filter { object in
             guard object.snap == .head else { return false }
             guard missing[object] == nil else { return true }
