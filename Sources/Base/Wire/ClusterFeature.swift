@@ -103,6 +103,10 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     case spaceCounts = "the count of space"
     /// The trash marks deleted parents as final, and sessions drop their cached blocks before a parent loses data.
     case reclaimedParents = "freeing the data of deleted parents"
+    /// Stores index the data objects of images, and list those that have changed since a snapshot.
+    case imageIndex = "the index of images' objects"
+    /// An increment of the map leaves out the snapshots that earlier epochs have removed.
+    case smallIncrements = "small increments of the map"
 
     /// The level that introduces the feature.
     package var level: FormatLevel { FormatLevel(rawValue: levelNumber) }
@@ -128,7 +132,8 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
             .restoredSubvolumes, .subvolumeGroupQuotas, .subvolumeKeys, .slowOSDs, .deadHostDetection,
             .stretchMode, .parentCache, .compression, .dashboard, .webhook:
             11
-        case .attachmentOptions, .rollbackIndex, .sharedDeviceSessions, .brokenLinks, .spaceCounts, .reclaimedParents:
+        case .attachmentOptions, .rollbackIndex, .sharedDeviceSessions, .brokenLinks, .spaceCounts, .reclaimedParents,
+            .imageIndex, .smallIncrements:
             12
         }
     }

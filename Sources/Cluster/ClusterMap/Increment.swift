@@ -18,12 +18,13 @@ extension OSDMap {
             && pools.values.allSatisfy { $0.hasSamePlacementInputs(as: other.pools[$0.id]) }
     }
 
-    /// What changes from one epoch to the next. Records are replaced whole, so an increment has the same result
-    /// everywhere.
+    /// What changes from one epoch to the next. Records are replaced whole, except for removed snapshots.
     public struct Increment: Sendable, WireRecord {
         /// The epoch that this increment creates.
         public var epoch: Epoch
         public var pools: [Pool] = []
+        /// True if `pools` may leave out snapshots that were removed in earlier epochs.
+        package private(set) var omitsEarlierRemovals = false
         public var removedPools: [PoolID] = []
         public var nextPool: PoolID?
         public var osds: [OSDID: OSDRecord] = [:]
@@ -65,11 +66,29 @@ extension OSDMap {
                 || !exceptions.isEmpty
         }
 
+        /// The same change without the snapshots that `before` has already removed, if its level allows that. So an
+        /// increment does not grow with the history of a pool.
+        package func omittingRemovals(of before: OSDMap) -> Increment {
+            guard before.supports(.smallIncrements) else { return self }
+            var short = self
+            for (index, pool) in pools.enumerated() {
+                guard let earlier = before.pools[pool.id]?.snapshots?.removed, !earlier.isEmpty else { continue }
+                guard let snapshots = pool.snapshots, earlier.subtracting(snapshots.removed).isEmpty else {
+                    return self
+                }
+                short.pools[index].snapshots?.omitRemovals(earlier)
+                short.omitsEarlierRemovals = true
+            }
+            return short
+        }
+
         /// Version 2 puts the exceptions of PGs before the checksum, version 3 puts the blocklist after them,
         /// version 4 appends the flags, and version 5 appends the monitors, for readers that know them. In version 6,
-        /// each of these two is optional, and the blocked addresses follow.
+        /// each of these two is optional, and the blocked addresses follow. Version 7 has the same fields, and means
+        /// `omitsEarlierRemovals`.
         public init(fields: inout Fields<Self>) throws(WireError) {
-            let version = try fields.versioned("map increment", supported: 6) { $0.sectionVersion }
+            let version = try fields.versioned("map increment", supported: 7) { $0.sectionVersion }
+            omitsEarlierRemovals = version >= 7
             epoch = try fields.next(\.epoch)
             pools = try fields.next(\.pools, atMost: MapLimits.pools)
             removedPools = try fields.next(\.removedPools, atMost: MapLimits.pools)
@@ -108,6 +127,7 @@ extension OSDMap {
 
         private var sectionVersion: SectionVersion {
             precondition(monitors == nil || flags != nil, "an increment with monitors has flags")
+            guard !omitsEarlierRemovals else { return .required(7) }
             guard blockedAddresses.isEmpty else { return .required(6) }
             return SectionVersion(monitors != nil ? 5 : flags != nil ? 4 : 3, compatible: 3)
         }
@@ -123,7 +143,12 @@ extension OSDMap {
     public func changed(by increment: Increment) -> OSDMap {
         var map = self
         map.epoch = increment.epoch
-        for pool in increment.pools { map.pools[pool.id] = pool }
+        for var pool in increment.pools {
+            if increment.omitsEarlierRemovals, let earlier = pools[pool.id]?.snapshots?.removed {
+                pool.snapshots?.restoreRemovals(earlier)
+            }
+            map.pools[pool.id] = pool
+        }
         for pool in increment.removedPools {
             map.pools[pool] = nil
             map.exceptions.removeAll(of: pool)

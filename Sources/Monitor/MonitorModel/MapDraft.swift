@@ -195,10 +195,10 @@ package struct MapDraft {
         if increment.isEmpty, !recordChanges.isEmpty { increment.nextPool = map.nextPool }
         increment.resultChecksum = map.checksum()
         let entry = MapLogEntry(
-            increment: increment.encoded, map: map,
+            increment: increment.omittingRemovals(of: base).encoded, map: map,
             mayMoveGroups: increment.isEmpty || increment.mayMoveGroups(after: base),
             records: recordChanges.values.sorted { $0.key < $1.key }, monitors: increment.monitors)
-        _ = try OSDMap.Increment(decoding: entry.increment)
+        _ = try OSDMap.Increment(decoding: increment.encoded)
         return entry
     }
 }

@@ -3,6 +3,34 @@ import Testing
 import Wire
 
 @Suite struct SnapshotTests {
+    @Test(arguments: [11, 12] as [UInt8]) func incrementLeavesOutEarlierRemovalsFromLevel12(level: UInt8) throws {
+        var map = OSDMap(cluster: UniqueID(high: 1, low: 2), crush: .newCluster(failureDomain: .osd))
+        var pool = Pool(id: PoolID(1), name: "rbd", size: 3, minSize: 2, groupCount: 8, rule: 0, created: Epoch(1))
+        var books = PoolSnapshots()
+        for number in 1...2000 as ClosedRange<UInt64> {
+            _ = books.create()
+            if number % 2 == 0 { _ = books.remove(SnapID(number)) }
+        }
+        books.trimmed(books.removed)
+        pool.snapshots = books
+        (map.pools[pool.id], map.flags.level) = (pool, FormatLevel(rawValue: level))
+        let changes: [(inout PoolSnapshots) -> Void] = [
+            { _ = $0.create() }, { _ = $0.remove(SnapID(7)) }, { _ = $0.remove(SnapID(2001)) },
+            { $0.trimmed($0.trimming) },
+        ]
+        for change in changes {
+            change(&pool.snapshots!)
+            var increment = OSDMap.Increment(epoch: map.epoch.next)
+            increment.pools = [pool]
+            var next = map.changed(by: increment)
+            increment.resultChecksum = next.checksum()
+            let bytes = increment.omittingRemovals(of: map).encoded
+            #expect(level == 12 ? bytes.count < 300 : bytes == increment.encoded)
+            map = try map.applying(OSDMap.Increment(decoding: bytes))
+            #expect(map.pools[pool.id] == pool)
+        }
+    }
+
     /// Compares the intervals with a plain set of numbers.
     @Test func snapIntervalsBehaveLikeSetOfIDs() throws {
         for seed: UInt64 in 1...100 {

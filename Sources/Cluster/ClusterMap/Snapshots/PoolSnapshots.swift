@@ -49,6 +49,17 @@ public struct PoolSnapshots: Hashable, Sendable, WireRecord {
     /// Records that all PGs have trimmed these snapshots.
     public mutating func trimmed(_ snaps: SnapIntervals) { trimming = trimming.subtracting(snaps) }
 
+    /// Leaves out these removed snapshots, unless they are still being trimmed.
+    mutating func omitRemovals(_ earlier: SnapIntervals) {
+        removed = removed.subtracting(earlier.subtracting(trimming))
+    }
+
+    /// Reverses `omitRemovals`.
+    mutating func restoreRemovals(_ earlier: SnapIntervals) {
+        let recent = exchange(&removed, with: earlier)
+        removed.formUnion(recent)
+    }
+
     public init(fields: inout Fields<Self>) throws(WireError) {
         sequence = try fields.next(\.sequence)
         removed = try fields.next(\.removed)
