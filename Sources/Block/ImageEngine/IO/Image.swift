@@ -395,8 +395,11 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
 
     /// Submits a part directly to its object, without involving other layers.
     func submit(_ part: RequestPart, _ index: Int, _ object: UInt64) {
+        var steps = objectOperations(of: requests[index], object)
+        // Without the guard, the reply would not tell that the object is absent.
+        if case .zero = steps[0] { steps.insert(.assertExists, at: 0) }
         objects.submit(
-            objectOperations(of: requests[index], object), on: ImageNaming.dataObject(prefix: prefix, number: object),
+            steps, on: ImageNaming.dataObject(prefix: prefix, number: object),
             scope: requests[index].isMap ? scope : scopeOfChange(index), token: PartToken.part(part).packed,
             isUrgent: false)
     }
