@@ -26,20 +26,20 @@ struct SnapshotSource: BackupSource {
     private static let removed = BackupError(errno: ESTALE, "a snapshot that it needs was removed meanwhile: try again")
 
     func rangesWithData(from offset: UInt64, _ body: (Range<UInt64>) -> Void) async throws {
-        try await scan(.hasData, offset..<image.size, at: [snapshot.id], body)
+        try await scan(.hasData, offset..<image.size, since: nil, body)
     }
 
     /// The objects that a resize has truncated count as changed, even if the image has grown again.
     func rangesChanged(since token: String, below end: UInt64, _ body: (Range<UInt64>) -> Void) async throws -> Bool {
         guard let base = ClusterImage.snapshot(token, in: info.header), base.id < snapshot.id else { return false }
-        try await scan(.hasChanged(since: base.id), 0..<end, at: [snapshot.id, base.id], body)
+        try await scan(.hasChanged(since: base.id), 0..<end, since: base, body)
         return true
     }
 
     private func scan(
-        _ query: ImageQuery, _ part: Range<UInt64>, at snaps: [SnapID], _ body: (Range<UInt64>) -> Void
+        _ query: ImageQuery, _ part: Range<UInt64>, since base: ImageSnapshot?, _ body: (Range<UInt64>) -> Void
     ) async throws {
-        let ranges = try await owner.images.occupied(info, at: snaps).map { $0.clamped(to: part) }
+        let ranges = try await owner.images.changed(info, since: base, until: snapshot).map { $0.clamped(to: part) }
         try await ExtentScan(of: image, query, in: ranges).forEach { found in
             try Task.checkCancellation()
             for range in found { body(range) }

@@ -34,6 +34,11 @@ public protocol ObjectPool: AnyObject, Sendable {
     func list(
         from position: ListingPosition, prefix: Bytes, at snap: SnapID
     ) async throws(RADOSError) -> ObjectListing
+    /// Like `list` at `.none`, but may leave out the objects that have not changed since the oldest of `snaps`. Fails with
+    /// ESTALE if one of them is removed. From `FormatLevel` 12 on, the time for the objects of an image follows the changes.
+    func list(
+        from position: ListingPosition, prefix: Bytes, changedSince snaps: SnapContext
+    ) async throws(RADOSError) -> ObjectListing
     /// Asks the monitors to allocate a snapshot ID. The ID is durable when this returns.
     func createSnapshot() async throws(RADOSError) -> SnapID
     /// Asks the monitors to delete a snapshot; OSDs then trim its clones. Deleting a snapshot again is not an error.
@@ -53,6 +58,13 @@ extension ObjectPool {
 
     /// The default knows of no blocklist.
     public func isBlocklisted(_ client: UInt64) async -> Bool { false }
+
+    /// The default leaves out nothing.
+    public func list(
+        from position: ListingPosition, prefix: Bytes, changedSince snaps: SnapContext
+    ) async throws(RADOSError) -> ObjectListing {
+        try await list(from: position, prefix: prefix, at: .none)
+    }
 
     /// Executes the steps atomically on an object without snapshots.
     @discardableResult

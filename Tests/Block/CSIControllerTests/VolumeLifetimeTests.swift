@@ -104,14 +104,17 @@ import CSIController
         #expect(counts.count == 1)
     }
 
-    @Test func deletionQueriesEachObjectInsteadOfListingThePool() async throws {
-        let info = try await images.resize("a", to: ByteCount(300 << 22))
+    /// Without an index, a listing would grow with the pool.
+    @Test(arguments: [11, 12] as [UInt8]) func deletionQueriesEachObjectOnlyWithoutAnIndex(level: UInt8) async throws {
+        let bench = try await ControllerBench(MemoryVolumeCluster(level: FormatLevel(rawValue: level)))
+        let volume = try await bench.createWithData()
+        let info = try await bench.images.resize("a", to: ByteCount(300 << 22))
         for number in UInt64(270)..<300 {
             try await bench.pool.perform([.write(offset: 0, data: Bytes("x"))], on: info.object(at: number << 22))
         }
         bench.pool.begin()
         try await bench.delete(volume)
-        #expect(bench.pool.requests > 300 && bench.contents.isEmpty)
+        #expect((bench.pool.requests > 300) == (level == 11) && bench.contents.isEmpty)
     }
 
     @Test func secondCallForABusyVolumeIsAborted() async throws {

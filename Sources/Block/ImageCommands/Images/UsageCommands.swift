@@ -111,8 +111,7 @@ extension RBDCommand {
                 let (spec, pool) = try await cluster.resolveImage(spec)
                 let images = Images(pool: pool)
                 let (info, snapshot, first) = try await images.diffEndpoints(spec, since: from)
-                let ranges = try await images.occupied(
-                    info, at: [snapshot?.id ?? .head] + (first.map { [$0.id] } ?? []))
+                let ranges = try await images.changed(info, since: first, until: snapshot)
                 let rows = try await AsyncImage.with(info, at: snapshot, in: pool) { image in
                     try await DiffRow.all(of: image, since: first, in: ranges, wholeObjects)
                 }

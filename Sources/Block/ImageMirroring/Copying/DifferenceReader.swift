@@ -27,7 +27,9 @@ struct DifferenceReader {
         from start: UInt64 = 0, _ body: (any ImageAccess, [Range<UInt64>]) async throws(RBDError) -> Void
     ) async throws(RBDError) {
         let ids = [difference.to.id] + (difference.from.map { [$0.id] } ?? [])
-        let ranges = try await DataObjects(source.store).occupied(source.info, at: ids).map {
+        let ranges = try await DataObjects(source.store).changed(
+            source.info, since: difference.from, until: difference.to
+        ).map {
             $0.clamped(to: start..<UInt64.max)
         }
         try await site.withImage(source.info.name, at: difference.to.name, as: .user) { image, info throws(RBDError) in

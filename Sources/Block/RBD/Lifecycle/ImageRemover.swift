@@ -86,7 +86,7 @@ package struct ImageRemover: Sendable {
         }
     }
 
-    /// Step 2 without a listing, whose cost grows with the pool: queries each possible object. Returns false, and does
+    /// Step 2 without a listing: queries each possible object. Returns false, and does
     /// nothing, if a listing is cheaper, or if an interrupted command may have left objects beyond the end.
     private func removeDataByProbing(of info: ImageInfo) async throws(RBDError) -> Bool {
         let (header, name) = (info.header, info.name)
@@ -94,11 +94,7 @@ package struct ImageRemover: Sendable {
             let data = try? await store.usingDataPool(header, name)
         else { return false }
         let count = header.layout.objectCount(header.dataSize.rawValue)
-        if count > DataObjects.listingThreshold,
-            try await DataObjects(data).isListingWorthwhile(count, header.objectPrefix + ".", name)
-        {
-            return false
-        }
+        if try await DataObjects(data).isWorthListing(info, insteadOf: count) { return false }
         _ = try await (0..<count).concurrentMap { number throws(RBDError) in
             let object = ImageNaming.dataObject(prefix: Array(header.objectPrefix.utf8), number: number)
             if try await data.performGuarded([.stat], on: object, name) { try await data.removeObject(object, name) }

@@ -6,6 +6,14 @@ import Wire
 /// Lists, measures and removes the data objects of images. Methods that take a prefix need a store with access to the
 /// data pool (`usingDataPool`).
 package struct DataObjects: Sendable {
+    /// Which objects a listing has.
+    enum Selection {
+        /// Those that exist at a snapshot or now; for `.none`, at any time.
+        case existing(at: SnapID)
+        /// At least those that have changed since the oldest of these snapshots.
+        case changed(since: SnapContext)
+    }
+
     let store: ImageStore
 
     package init(_ store: ImageStore) { self.store = store }
@@ -46,7 +54,8 @@ package struct DataObjects: Sendable {
         prefix: String, in span: ClosedRange<UInt32>, _ name: Name, _ lease: ChangeLease?, at snap: SnapID = .head,
         _ body: (ObjectName) async throws(RBDError) -> Void
     ) async throws(RBDError) {
-        try await forEachListing(prefix: prefix + ".", in: span, name, lease, at: snap) { names throws(RBDError) in
+        try await forEachListing(prefix: prefix + ".", in: span, name, lease, .existing(at: snap)) {
+            names throws(RBDError) in
             for object in names {
                 try await lease?.renewIfDue()
                 try await body(object)
@@ -57,14 +66,21 @@ package struct DataObjects: Sendable {
     /// Like `forEachObject`, with one page of the listing at a time.
     func forEachListing(
         prefix: String, in span: ClosedRange<UInt32>, _ name: Name, _ lease: ChangeLease? = nil,
-        at snap: SnapID = .head,
+        _ selection: Selection = .existing(at: .head),
         _ body: ([ObjectName]) async throws(RBDError) -> Void
     ) async throws(RBDError) {
         var next: ListingPosition? = ListingPosition(span.lowerBound)
         while let position = next, span.contains(position.reversedHash) {
             let part: ObjectListing
             try await lease?.renewIfDue()
-            do { part = try await store.pool.list(from: position, prefix: Bytes(prefix), at: snap) } catch {
+            do throws(RADOSError) {
+                part =
+                    switch selection {
+                    case .existing(let snap): try await store.pool.list(from: position, prefix: Bytes(prefix), at: snap)
+                    case .changed(let snaps):
+                        try await store.pool.list(from: position, prefix: Bytes(prefix), changedSince: snaps)
+                    }
+            } catch {
                 throw RBDError(error, store.displayName(name))
             }
             try await body(part.names)

@@ -13,6 +13,14 @@ extension Images {
         try await DataObjects(store).occupied(info, at: snaps)
     }
 
+    /// The ranges that may differ between `base` and a later snapshot or the image itself, in order. Without a base,
+    /// those that may have data.
+    public func changed(
+        _ info: ImageInfo, since base: ImageSnapshot?, until end: ImageSnapshot?
+    ) async throws(RBDError) -> [Range<UInt64>] {
+        try await DataObjects(store).changed(info, since: base, until: end)
+    }
+
     /// Frees the space of stored zeros, in blocks of `grain` bytes. The image may be in use: the request that frees a
     /// block also compares its bytes, so new data in the block is kept. Returns how many bytes were freed.
     @discardableResult

@@ -56,7 +56,7 @@ extension DataObjects {
         let parts = try await parts(name)
         return try await parts.concurrentMap { part async throws(RBDError) -> ObjectCensus in
             var census = ObjectCensus()
-            try await forEachListing(prefix: ImageNaming.dataMark, in: part, name, at: snap) {
+            try await forEachListing(prefix: ImageNaming.dataMark, in: part, name, nil, .existing(at: snap)) {
                 census.recordListingPage($0)
             }
             return census
@@ -75,7 +75,7 @@ extension DataObjects {
             let possible = maxObjectCount(of: info)
             guard UInt64(older.count) * cost < possible else { return possible > 0 ? [0..<possible] : [] }
             let data = DataObjects(try await store.usingDataPool(info.header, info.name))
-            for snap in older { numbers += try await data.listObjectNumbers(of: info, at: snap) }
+            for snap in older { numbers += try await data.listObjectNumbers(of: info, .existing(at: snap)) }
         }
         return Self.contiguousRanges(of: numbers, below: maxObjectCount(of: info))
     }

@@ -39,6 +39,12 @@ final class SplitDataPool: ObjectPool {
         try await data.list(from: position, prefix: prefix, at: snap)
     }
 
+    func list(
+        from position: ListingPosition, prefix: Bytes, changedSince snaps: SnapContext
+    ) async throws(RADOSError) -> ObjectListing {
+        try await data.list(from: position, prefix: prefix, changedSince: snaps)
+    }
+
     func createSnapshot() async throws(RADOSError) -> SnapID { try await data.createSnapshot() }
     func removeSnapshot(_ snap: SnapID) async throws(RADOSError) { try await data.removeSnapshot(snap) }
 

@@ -62,9 +62,7 @@ public struct ImageHistory: Sendable {
         in pool: RADOSPool, as actor: ImageActor, wholeObjects: Bool = false, _ progress: Progress? = nil,
         _ body: (DiffRecord) async throws -> Void
     ) async throws {
-        let snapshotIDs = [snapshot?.id ?? .head] + (from.map { [$0.id] } ?? [])
-        let store = ImageStore(pool: pool)
-        let ranges = try await DataObjects(store).occupied(info, at: snapshotIDs)
+        let ranges = try await DataObjects(ImageStore(pool: pool)).changed(info, since: from, until: snapshot)
         try await AsyncImage.with(info, at: snapshot, in: pool, as: actor) { image in
             let exporter = DiffExporter(
                 of: image, since: from, to: named ? snapshot : nil, in: ranges, wholeObjects: wholeObjects)

@@ -346,13 +346,25 @@ public final class RADOSPool: ObjectPool {
     public func list(
         from position: ListingPosition, prefix: Bytes, at snap: SnapID
     ) async throws(RADOSError) -> ObjectListing {
+        try await list(from: position, prefix: prefix, in: SnapshotScope(snap: snap))
+    }
+
+    public func list(
+        from position: ListingPosition, prefix: Bytes, changedSince snaps: SnapContext
+    ) async throws(RADOSError) -> ObjectListing {
+        try await list(from: position, prefix: prefix, in: SnapshotScope(snap: .none, context: snaps))
+    }
+
+    private func list(
+        from position: ListingPosition, prefix: Bytes, in scope: SnapshotScope
+    ) async throws(RADOSError) -> ObjectListing {
         while true {
             let count = try await groupCount()
             let seed = position.seed(of: count)
             let step = position.step(
                 seed, of: count, in: id, prefix: Bytes(namespacePrefix + prefix.array), limit: OperationLimits.listing)
             do {
-                let output = try await list(seed, step, at: snap)
+                let output = try await list(seed, step, in: scope)
                 guard var part = try ObjectListing(decoding: output, of: seed, in: id, from: position) else { continue }
                 if !namespacePrefix.isEmpty {
                     part.names = part.names.compactMap { ObjectName(Array($0.bytes.dropFirst(namespacePrefix.count))) }
@@ -367,13 +379,15 @@ public final class RADOSPool: ObjectPool {
         }
     }
 
-    private func list(_ seed: UInt32, _ step: ObjectOperation, at snap: SnapID) async throws(RADOSError) -> Bytes {
+    private func list(_ seed: UInt32, _ step: ObjectOperation, in scope: SnapshotScope) async throws(RADOSError)
+        -> Bytes
+    {
         let (state, slot) = (state, slot)
         let outputs = try await awaitOutputs(
             loop.flatSubmit {
                 state.value.perform {
                     state.value.objecter.submit(
-                        step, onGroup: seed, in: slot, scope: SnapshotScope(snap: snap), token: $0)
+                        step, onGroup: seed, in: slot, scope: scope, token: $0)
                 }
             })
         return outputs.first ?? .empty

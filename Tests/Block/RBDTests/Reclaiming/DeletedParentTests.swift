@@ -290,29 +290,39 @@ import Wire
         return bench.pool.requests
     }
 
+    /// Makes the snapshot and its clone again, with this many full objects.
+    private func growParent(to objects: Int) async throws {
+        try await images.remove("kid")
+        try await images.removeSnapshot("s", of: "parent")
+        try await images.resize("parent", to: ByteCount(UInt64(objects) << 14))
+        try await bench.write("parent", block: 8, Array(repeating: 1, count: 4 * objects - 8))
+        try await images.createSnapshot("s", of: "parent")
+        try await bench.clone("parent", to: "kid")
+    }
+
     @Test func searchWithoutNewsAsksNoDataObject() async throws {
-        try await images.resize("parent", to: ByteCount(1000 << 14))
+        try await growParent(to: 80)
         try await deleteParent()
-        #expect(await requests(reclaim) > 1000)
+        #expect(await requests(reclaim) > 80)
         #expect(await requests(reclaim) < 20)
         try await bench.write("kid", block: 0, [9])
         await reclaim()
-        #expect(held == 7)
+        #expect(held == 319)
     }
 
     @Test func openCloneIsSearchedAgainAfterAWhile() async throws {
-        try await images.resize("parent", to: ByteCount(80 << 14))
+        try await growParent(to: 80)
         try await deleteParent()
         bench.pool.objects.answer = { _, _ in ImageNaming.headerChanged }
         let session = try await bench.open("kid")
         await reclaim()
         bench.use { _ = session.write(0, CloneBench.blocks([9])) }
         await reclaim()
-        #expect(held == 8)
+        #expect(held == 320)
         let later = Images(
             pool: bench.pool, drawID: { 99 }, now: { Timestamp(seconds: 11, nanoseconds: 0) }, pause: { _ in })
         #expect(await later.purge(try await later.trash()) == [])
-        #expect(held == 7)
+        #expect(held == 319)
     }
 
     @Test(arguments: [20, 40]) func requestsGrowLinearlyWithTheClones(count: Int) async throws {
