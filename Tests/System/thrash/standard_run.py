@@ -19,6 +19,7 @@ from .run import Run
 OSDS = 5
 EARLIER_RELEASE = TOP / "Tests/Integration/ceph/earlier_release.tar.zst"
 CONVERTED_FORMAT = 6
+NEWEST_FORMAT = 8
 
 
 def store_format(osd: OSD) -> int:
@@ -113,11 +114,12 @@ class StandardRun(Run):
         return bool(self.cluster.nacre.json("health")["status"] == "HEALTH_OK")
 
     def _converted_stores(self) -> int:
-        return sum(store_format(osd) == CONVERTED_FORMAT for osd in self.cluster.all_osds)
+        return sum(store_format(osd) >= CONVERTED_FORMAT for osd in self.cluster.all_osds)
 
     def _wait_for_conversion(self) -> None:
         def is_complete() -> bool:
-            return self._converted_stores() == OSDS and "converting" not in self.cluster.nacre.json("versions")
+            formats = {store_format(osd) for osd in self.cluster.all_osds}
+            return formats == {NEWEST_FORMAT} and "converting" not in self.cluster.nacre.json("versions")
 
         wait_strictly("all stores are converted", is_complete, 120)
         self.log("all stores have the new format")

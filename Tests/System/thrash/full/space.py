@@ -7,6 +7,8 @@ inflated copies show when a deep scrub lets them share their blocks again.
 
 from collections.abc import Callable
 
+from harness.space import pack_promptly
+
 from ..cluster import OSD, ThrashCluster, wait_strictly
 from . import osds
 from .connection import KIB, MIB
@@ -49,6 +51,8 @@ class SpaceCheck:
 
 def measure(cluster: ThrashCluster) -> dict[OSD, int]:
     """Stops the OSDs meanwhile, because a running store also counts units that wait to be freed."""
+    # Recovery packs new copies at once, so the old ones must be packed too.
+    pack_promptly(cluster)
     wait_strictly("PGs are clean and the used space is steady", lambda: is_at_rest(cluster), REST_TIMEOUT)
     cluster.finish_compression()
     cluster.stop_osds()
