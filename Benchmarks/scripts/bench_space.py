@@ -108,23 +108,33 @@ def clones(run: Run) -> Figures:
     return run.figures()
 
 
-def speed(run: Run) -> Figures:
+def reads(run: Run) -> Figures:
     make_history(run)
     run.rest()
     timed = ("--time_based", "--runtime=3")
-    figures = {
+    return {
         "random reads of 4 KiB, per second": run.fio("disk", "--rw=randread", "--bs=4k", "--iodepth=32", *timed),
         "sequential reads, MiB/s": run.fio("disk", "--rw=read", "--bs=1m", "--iodepth=4", *timed),
     }
+
+
+def writes(run: Run) -> Figures:
     run.images.create("busy", "512M")
     run.fio("busy", "--rw=write", "--bs=1m", "--iodepth=4")
-    rates = []
-    for number in range(6):
-        run.images.rbd("snap", "create", f"busy@{number}")
-        job = ("--rw=randwrite", "--bs=4k", "--iodepth=32", "--io_size=24m", f"--randseed={number + 1}")
-        rates.append(run.fio("busy", *job))
-        time.sleep(1)
-    return figures | {"writes after a snapshot, per second": statistics.harmonic_mean(rates)}
+
+    def rate(numbers: range) -> float:
+        rates = []
+        for number in numbers:
+            run.images.rbd("snap", "create", f"busy@{number}")
+            job = ("--rw=randwrite", "--bs=4k", "--iodepth=32", "--io_size=24m", f"--randseed={number + 1}")
+            rates.append(run.fio("busy", *job))
+            time.sleep(1)
+        return statistics.harmonic_mean(rates)
+
+    run.cluster.nacre("config", "set", "osd", "osd_compression_delay", 3600)
+    alone = rate(range(3))
+    pack_promptly(run.cluster)
+    return {"writes after a snapshot, per second": alone, "the same beside the packing": rate(range(3, 6))}
 
 
 CASES: dict[str, Callable[[Run], Figures]] = {
@@ -132,7 +142,8 @@ CASES: dict[str, Callable[[Run], Figures]] = {
     "erasure": snapshots,
     "thin": thin,
     "clones": clones,
-    "speed": speed,
+    "reads": reads,
+    "writes": writes,
 }
 
 
@@ -168,7 +179,7 @@ def main() -> None:
     exit_on_signals()
     programs = [Path(NACRE), *([args.beside.resolve()] if args.beside else [])]
     for case in [args.only] if args.only else CASES:
-        measure(case, programs, args.rounds if case == "speed" else 1)
+        measure(case, programs, args.rounds if case in ("reads", "writes") else 1)
 
 
 if __name__ == "__main__":
