@@ -97,6 +97,16 @@ import Wire
         #expect(String(world.core.metrics).contains("ceph_pool_stored{"))
     }
 
+    @Test func fullPoolStaysFullWhenItsQuotaIsSetWhilePGsHaveNotReported() throws {
+        var (world, osds) = try cluster()
+        _ = try world.run("osd pool set-quota", ["pool": "rbd", "field": "max_bytes", "val": "\(1 << 29)"])
+        osds = try restart(world, osds)
+        let quota = ["pool": "rbd", "field": "max_bytes", "val": "\(1 << 28)"]
+        world.ask(world.open(.client), 1, "osd pool set-quota", quota)
+        world.advance(5000)
+        #expect(world.ends == [0] && world.map.pool(named: "rbd")?.quota?.isReached == true)
+    }
+
     @Test func newLeaderNamesThePGsThatDoNotReportInTime() throws {
         var (world, osds) = try cluster()
         osds = try restart(world, osds)

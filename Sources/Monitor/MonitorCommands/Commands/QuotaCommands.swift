@@ -34,8 +34,9 @@ enum QuotaCommands {
                     EINVAL, "a pool has no quota of '\(Text.short(field))': give max_bytes or max_objects")
             }
             // This takes effect immediately: a pool over its new limit becomes full, and one that is below it can be
-            // written again.
-            quota.isReached = quota.isReached(by: view.contents(of: pool))
+            // written again. While some PGs have not reported, it is not certain that there is space.
+            let contents = view.contents(of: pool)
+            quota.isReached = quota.isReached(by: contents) || quota.isReached && !contents.isWhole
             let next = quota.bytes == 0 && quota.objects == 0 ? nil : quota
             if next != pool.quota {
                 pool.quota = next
