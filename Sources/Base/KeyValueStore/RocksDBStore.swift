@@ -15,10 +15,27 @@ public final class RocksDBStore: KeyValueStore {
         public var blockCache = 32 << 20
         /// Skips all syncs. Only for tests that must lose data.
         public var unsafeNoFlush = false
+        /// How many compactions run at once, and how many lookups wait for the disk at once.
+        package private(set) var compactions = 1
+        package private(set) var lookups = 8
+        package private(set) var openFiles = 512
 
         public init() {}
+
+        /// The options for the metadata of a disk. A table of 64 MiB describes at least 8 GiB of data, and keeps about
+        /// 1.5 MiB in memory while it is open.
+        package init(diskBytes: UInt64, on host: HostResources) {
+            compactions = min(host.count(perCores: 8, in: 1...3), 1 + Int(diskBytes >> 41))
+            lookups = host.count(perCores: 1, in: lookups...32)
+            let tables = min(Int(diskBytes >> 33), host.openFiles / 16)
+            openFiles = host.count(perBytes: 96 << 20, in: openFiles...max(openFiles, tables))
+        }
+
+        /// The most bytes that the compactions in progress write.
+        var compactionBytes: Int { compactions * RocksDBStore.maxCompactionBytes }
     }
 
+    private let options: Options
     private let ballast: Ballast
     private let handle: OpaquePointer
     private let settings: OpaquePointer
@@ -64,7 +81,8 @@ public final class RocksDBStore: KeyValueStore {
             rocksdb_cache_destroy(cache)
             throw error
         }
-        BackgroundThreads.addStore()
+        BackgroundThreads.addStore(compactions: options.compactions)
+        self.options = options
         self.ballast = ballast
         self.settings = settings
         handle = opened
@@ -73,7 +91,7 @@ public final class RocksDBStore: KeyValueStore {
         self.wakeDescriptor = wakeDescriptor
         let reader = RocksDBReader(opened)
         self.reader = reader
-        lookups = WorkerThreads(limit: Self.lookupThreads, eventDescriptor: wakeDescriptor) { lookup, tag in
+        lookups = WorkerThreads(limit: options.lookups, eventDescriptor: wakeDescriptor) { lookup, tag in
             (tag, Result { () throws(KeyValueError) in try reader.find(lookup) })
         }
         rocksdb_writeoptions_set_sync(syncWriteOptions, options.unsafeNoFlush ? 0 : 1)
@@ -83,8 +101,7 @@ public final class RocksDBStore: KeyValueStore {
         failed = WriteFailureGuard(handle: opened)
         flusher = Flusher(
             handle: opened, tables: tables, failed: failed, writeOptions: noWALWriteOptions, flushOptions: flushOptions,
-            ballast: ballast,
-            wakeDescriptor: wakeDescriptor)
+            ballast: ballast, compactionBytes: options.compactionBytes, wakeDescriptor: wakeDescriptor)
         flusher.updateAutoCompaction()
     }
 
@@ -99,8 +116,8 @@ public final class RocksDBStore: KeyValueStore {
         rocksdb_options_set_error_if_exists(base, create ? 1 : 0)
         rocksdb_options_set_write_buffer_size(base, options.writeBuffer)
         rocksdb_options_set_max_write_buffer_number(base, 3)
-        rocksdb_options_set_max_background_jobs(base, 2)
-        rocksdb_options_set_max_open_files(base, 512)
+        rocksdb_options_set_max_background_jobs(base, Int32(1 + options.compactions))
+        rocksdb_options_set_max_open_files(base, Int32(options.openFiles))
         // The data is names and checksums: compressing them costs more time than it saves.
         rocksdb_options_set_compression(base, Int32(rocksdb_no_compression))
         // Each checkpoint adds a table, and a compaction rewrites all keys. So compactions are less frequent, and a
@@ -148,7 +165,7 @@ public final class RocksDBStore: KeyValueStore {
         flusher.join()
         lookups.end()
         if let wakeDescriptor { close(wakeDescriptor) }
-        BackgroundThreads.removeStore()
+        BackgroundThreads.removeStore(compactions: options.compactions)
         rocksdb_writeoptions_destroy(syncWriteOptions)
         rocksdb_writeoptions_destroy(noWALWriteOptions)
         rocksdb_close(handle)
@@ -199,9 +216,6 @@ public final class RocksDBStore: KeyValueStore {
     public func scanRemovedSingly(
         from lower: Bytes, to upper: Bytes, _ body: (Bytes, Bytes) -> Bool
     ) throws(KeyValueError) { try reader.scanRemovedSingly(from: lower, to: upper, body) }
-
-    /// The maximum number of lookups that wait for the disk at once.
-    private static let lookupThreads = 8
 
     /// Answers from the block cache, or leaves the lookup to another thread.
     public func beginLookup(_ lookup: KeyLookup, tag: UInt64) -> KeyLookup.Found? {
@@ -267,7 +281,7 @@ public final class RocksDBStore: KeyValueStore {
 
     /// Sets the size of the ballast file.
     public func holdReserve(_ bytes: Int) -> Int {
-        ballast.hold(bytes) + min(flusher.size, Self.maxCompactionBytes) + 4 * Ballast.marginBytes
+        ballast.hold(bytes) + min(flusher.size, options.compactionBytes) + 4 * Ballast.marginBytes
     }
 
     /// Flushes and waits, also for a flush in progress.
@@ -325,6 +339,7 @@ private final class Flusher: @unchecked Sendable {
     private let writeOptions: OpaquePointer?
     private let flushOptions: OpaquePointer?
     private let ballast: Ballast
+    private let compactionBytes: Int
     private let wakeDescriptor: Int32?
     private let state = Mutex<FlushState>(.idle)
     private var thread = pthread_t()
@@ -348,11 +363,12 @@ private final class Flusher: @unchecked Sendable {
     init(
         handle: OpaquePointer, tables: TableWriter, failed: WriteFailureGuard, writeOptions: OpaquePointer?,
         flushOptions: OpaquePointer?,
-        ballast: Ballast, wakeDescriptor: Int32?
+        ballast: Ballast, compactionBytes: Int, wakeDescriptor: Int32?
     ) {
         self.tables = tables
         self.failed = failed
         self.ballast = ballast
+        self.compactionBytes = compactionBytes
         self.handle = handle
         self.writeOptions = writeOptions
         self.flushOptions = flushOptions
@@ -435,7 +451,7 @@ private final class Flusher: @unchecked Sendable {
         measured.store(size, ordering: .relaxed)
         // A compaction writes as much as it reads, at most, before it removes the old files.
         let isPlenty =
-            ballast.available.map { $0 > 2 * min(size, RocksDBStore.maxCompactionBytes) + 4 * Ballast.marginBytes }
+            ballast.available.map { $0 > 2 * min(size, compactionBytes) + 4 * Ballast.marginBytes }
             ?? true
         // Change the option only if there is space, because RocksDB then rewrites its options file.
         guard isPlenty != autoCompacts, (try? ballast.require(0)) != nil else { return isPlenty }

@@ -37,7 +37,7 @@ public enum Limits {
     /// exceed this by its own length.
     public static let bytesInFlight = 64 * 1024 * 1024
     /// Reading stops while this many bytes of payload are held by the requests of all connections of a server, and by
-    /// replies that clients do not read. Connections that hold less than `ownBytes` are exempt.
+    /// replies that clients do not read. Connections that hold less than `ownBytes` are exempt. Large hosts allow more.
     public static let serverBytesInFlight = 256 * 1024 * 1024
     /// The bytes that a connection's requests may always hold, whatever other connections do. This is enough for the
     /// kernel's 128 small requests. It is also the length of the pieces of a split request.

@@ -289,7 +289,7 @@ public final class StoreDirectory: Sendable {
 
     /// Opens the metadata store. Opening writes to it.
     package func openMetadataStore(_ options: StoreOptions, for device: FileDevice) throws(StoreError) -> RocksDBStore {
-        var keyOptions = RocksDBStore.Options()
+        var keyOptions = RocksDBStore.Options(diskBytes: device.size + device.growable, on: .current)
         keyOptions.unsafeNoFlush = options.unsafeNoFlush
         do throws(KeyValueError) {
             return try RocksDBStore(

@@ -173,6 +173,19 @@ import Wire
         withExtendedLifetime(stores) { #expect(BackgroundThreads.minThreadCount >= stores.count) }
     }
 
+    @Test func threadsAndOpenFilesFollowTheHostAndTheDisk() throws {
+        func sizes(terabytes: UInt64, cores: Int, gibibytes: UInt64, files: Int = 1 << 20) -> [Int] {
+            let host = HostResources(cores: cores, memoryBytes: gibibytes << 30, openFiles: files)
+            let options = RocksDBStore.Options(diskBytes: terabytes << 40, on: host)
+            return [options.compactions, options.lookups, options.openFiles]
+        }
+        #expect(sizes(terabytes: 15, cores: 2, gibibytes: 8) == [1, 8, 512])
+        #expect(sizes(terabytes: 1, cores: 64, gibibytes: 384) == [1, 32, 512])
+        #expect(sizes(terabytes: 15, cores: 64, gibibytes: 384) == [3, 32, 1920])
+        #expect(sizes(terabytes: 15, cores: 16, gibibytes: 96) == [2, 16, 1024])
+        #expect(sizes(terabytes: 15, cores: 64, gibibytes: 384, files: 1024) == [3, 32, 512])
+    }
+
     @Test func openingMissingStoreFailsAndCreatesNothing() {
         let path = directory()
         #expect(throws: KeyValueError("cannot open the metadata store \(path): No such file or directory")) {

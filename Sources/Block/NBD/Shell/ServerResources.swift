@@ -1,8 +1,9 @@
 import Synchronization
+import Wire
 
 /// The connections and the memory that the servers of one gateway share.
 package final class ServerResources: Sendable {
-    package let budget = ByteBudget()
+    package let budget = ByteBudget(on: .current)
     /// The number of connections that are served.
     package let served = Atomic(0)
     /// The number of served connections that have lost their client.

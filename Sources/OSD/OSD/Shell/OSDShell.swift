@@ -44,7 +44,7 @@ final class OSDShell {
     /// Nil once the OSD has stopped.
     private var witness: ExitWitness?
     private var configuredMonitors: [Endpoint] = []
-    let hostMemory: UInt64? = HostMemory.readUsableBytes()
+    let hostMemory: UInt64? = HostResources.current.memoryBytes
     let isDiskRotational: Bool
 
     /// Throws when the OSD's key cannot be read.
