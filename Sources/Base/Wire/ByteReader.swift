@@ -28,12 +28,18 @@ public struct ByteReader: Sendable {
         return T(littleEndian: value)
     }
 
-    @inlinable public mutating func readU8() throws(WireError) -> UInt8 { try load(UInt8.self) }
-    @inlinable public mutating func readU16() throws(WireError) -> UInt16 { try load(UInt16.self) }
-    @inlinable public mutating func readU32() throws(WireError) -> UInt32 { try load(UInt32.self) }
-    @inlinable public mutating func readU64() throws(WireError) -> UInt64 { try load(UInt64.self) }
-    @inlinable public mutating func readI32() throws(WireError) -> Int32 { try load(Int32.self) }
-    @inlinable public mutating func readI64() throws(WireError) -> Int64 { try load(Int64.self) }
+    @inlinable @inline(__always)
+    public mutating func readU8() throws(WireError) -> UInt8 { try load(UInt8.self) }
+    @inlinable @inline(__always)
+    public mutating func readU16() throws(WireError) -> UInt16 { try load(UInt16.self) }
+    @inlinable @inline(__always)
+    public mutating func readU32() throws(WireError) -> UInt32 { try load(UInt32.self) }
+    @inlinable @inline(__always)
+    public mutating func readU64() throws(WireError) -> UInt64 { try load(UInt64.self) }
+    @inlinable @inline(__always)
+    public mutating func readI32() throws(WireError) -> Int32 { try load(Int32.self) }
+    @inlinable @inline(__always)
+    public mutating func readI64() throws(WireError) -> Int64 { try load(Int64.self) }
 
     /// A byte that must be 0 or 1.
     @inlinable

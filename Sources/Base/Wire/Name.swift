@@ -36,6 +36,10 @@ extension Name: Hashable, Comparable {
     public static func == (left: Name, right: Name) -> Bool {
         let count = left.utf8.count
         guard count == right.utf8.count else { return false }
+        // A short string has its bytes in these two words.
+        if unsafeBitCast(left.text, to: (Int, Int).self) == unsafeBitCast(right.text, to: (Int, Int).self) {
+            return true
+        }
         return left.withBytes { a in
             right.withBytes { b in
                 guard let first = a.baseAddress, let second = b.baseAddress else { return true }

@@ -16,9 +16,11 @@ public enum StringHash {
             position += 12
         }
         // The lowest byte of c contains the length, so the bytes from the ninth on are one byte higher.
-        a &+= loadPartialWord(name, position..<position + 4)
-        b &+= loadPartialWord(name, position + 4..<position + 8)
-        c &+= loadPartialWord(name, position + 8..<position + 11) << 8
+        var rest: (UInt32, UInt32, UInt32) = (0, 0, 0)
+        withUnsafeMutableBytes(of: &rest) { $0.copyMemory(from: UnsafeRawBufferPointer(rebasing: name[position...])) }
+        a &+= UInt32(littleEndian: rest.0)
+        b &+= UInt32(littleEndian: rest.1)
+        c &+= UInt32(littleEndian: rest.2) << 8
         c &+= UInt32(truncatingIfNeeded: name.count)
         CRUSHHash.mix(&a, &b, &c)
         return c
@@ -31,14 +33,5 @@ public enum StringHash {
 
     private static func loadWord(_ name: UnsafeRawBufferPointer, _ position: Int) -> UInt32 {
         UInt32(littleEndian: name.loadUnaligned(fromByteOffset: position, as: UInt32.self))
-    }
-
-    /// The bytes of `range` that exist, as a little-endian number.
-    private static func loadPartialWord(_ name: UnsafeRawBufferPointer, _ range: Range<Int>) -> UInt32 {
-        var value: UInt32 = 0
-        for position in range.clamped(to: 0..<name.count) {
-            value |= UInt32(name[position]) << UInt32(8 * (position - range.lowerBound))
-        }
-        return value
     }
 }

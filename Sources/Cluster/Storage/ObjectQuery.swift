@@ -8,7 +8,7 @@ public struct ObjectQuery: Sendable {
     public var after: ObjectID?
     /// The most objects that the store examines.
     public var limit: Int
-    /// The store may leave out objects that no writer has changed who knew of this snapshot.
+    /// The store may leave out objects that have not changed since this snapshot was taken.
     public var changedSince: SnapID
 
     public init(

@@ -9,6 +9,9 @@ package enum VersionAttributes {
     package static var layout: Name { "_layout" }
     package static var layoutContinuation: Name { "_layout.1" }
 
+    /// False for most other names, among them that of the attribute which every write sets.
+    package static func mayInclude(_ name: Name) -> Bool { name.utf8.count >= 7 }
+
     package static let blockSize = 4096
     fileprivate static let maxBlocks = Int(StorageLimits.objectSize) / blockSize
 
@@ -50,7 +53,12 @@ package struct InheritedBlocks {
 
     /// The bytes of these blocks of a unit that are not inherited, in an object of this size.
     package func ownBytes(of blocks: UInt16, inUnit index: Int, size: UInt64) -> Int64 {
-        let own = blocks & ~mask(ofUnit: index), blockSize = VersionAttributes.blockSize
+        Self.bytes(of: blocks & ~mask(ofUnit: index), inUnit: index, size: size)
+    }
+
+    /// The bytes of these blocks of a unit, in an object of this size.
+    package static func bytes(of own: UInt16, inUnit index: Int, size: UInt64) -> Int64 {
+        let blockSize = VersionAttributes.blockSize
         let (last, tail) = Int(clamping: size).quotientAndRemainder(dividingBy: blockSize)
         let isCut = tail > 0 && last / 16 == index && own >> UInt16(last % 16) & 1 == 1
         return Int64(own.nonzeroBitCount * blockSize - (isCut ? blockSize - tail : 0))

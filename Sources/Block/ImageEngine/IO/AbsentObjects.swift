@@ -66,7 +66,7 @@ extension Image {
 
     func discardFoundNoObject() {
         guard isOnlyWriter, layering == nil, let listing = absentObjects.missed(at: objects.now) else { return }
-        for index in requests.indices where requests[index].reply != nil {
+        for index in requests.indices where replies[index] != nil {
             for object in requests[index].firstObject..<requests[index].next {
                 _ = recordAccessAndCheckSkip(object, for: index)
             }

@@ -13,7 +13,7 @@ extension Image {
     }
 
     /// True if only requests without a client are left.
-    var isAbandoned: Bool { !requests.contains { $0.reply?.isAwaited == true } }
+    var isAbandoned: Bool { !replies.contains { $0?.isAwaited == true } }
 
     /// Selects the requests on objects that no client waits for. Those on layers may serve several requests.
     func abandonedTokens() -> (UInt64) -> Bool {
@@ -27,5 +27,5 @@ extension Image {
         }
     }
 
-    private func isAbandoned(_ index: Int) -> Bool { requests[index].reply?.isAwaited == false }
+    private func isAbandoned(_ index: Int) -> Bool { replies[index]?.isAwaited == false }
 }

@@ -19,7 +19,7 @@ extension Image {
         let starts: [(UInt64?, ImageWait.Cause)] = [
             (parked.first(.ownership)?.since, .owner), (parked.first(.vote)?.since, .vote),
             (parked.first(.acknowledgement)?.since, .vote),
-            (requests.lazy.filter { $0.reply != nil }.map(\.start).min(), .other),
+            (liveRequests.map(\.start).min(), .other),
         ]
         return starts.compactMap { start, cause in start.map { ImageWait(nanoseconds: now &- $0, cause: cause) } }
             .max { $0.nanoseconds < $1.nanoseconds }

@@ -56,6 +56,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
 
     /// The requests that have begun, by slot. A slot has a reply unless it is in `free`.
     var requests: ContiguousArray<Request> = []
+    private(set) var replies: ContiguousArray<Reply?> = []
     private var free: ContiguousArray<Int32> = []
     /// Requests whose parts are not all submitted, in the order of their calls.
     private(set) var dispatchQueue: ContiguousArray<Int32> = []
@@ -101,44 +102,14 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     public var isBeingMoved: Bool { tracker.isBeingMoved }
 
     typealias Kind = ImageRequestKind
+    typealias Request = ImageRequest
     typealias Parked = ParkedRequest<Reply>
 
-    struct Request {
-        var reply: Reply?
-        var kind: Kind
-        var offset: UInt64
-        var length: UInt64
-        var firstObject: UInt64
-        var lastObject: UInt64
-        /// The next object for which a part must be submitted; greater than `lastObject` when all are submitted.
-        var next: UInt64
-        var partsInFlight = 0
-        var errno: Int32 = 0
-        /// The header generation in which the request started.
-        var generation: UInt32
-        /// The start time, on the clock `ImageObjects.now`.
-        var start: UInt64
-        /// The results of the parts of a read or query; nil for objects that do not exist.
-        var parts: [Bytes?] = []
-        /// The size of the objects' replies to a query, in bytes.
-        var extentBytes = 0
-        /// Parts are being submitted. Replies that arrive in the meantime do not end the request.
-        var isSubmitting = false
+    /// The requests that have not ended.
+    var liveRequests: [Request] { requests.indices.filter { replies[$0] != nil }.map { requests[$0] } }
 
-        /// The range of a change that has not begun.
-        var unstartedChange: Range<UInt64>? { next == firstObject && kind.isChange ? offset..<offset + length : nil }
-        var isSubmitted: Bool { next > lastObject }
-        var isClearing: Bool { kind.isClearing }
-        /// True for a query about extents.
-        var isMap: Bool { if case .map = kind { true } else { false } }
-
-        /// The request as one that waits to begin again; nil for a free slot.
-        var asParked: Parked? {
-            reply.map {
-                Parked(kind: kind, offset: offset, length: length, reply: $0, beyondEnd: Errno.invalid, since: start)
-            }
-        }
-    }
+    /// The request in a slot as one that waits to begin again; nil for a free slot.
+    func asParked(_ index: Int) -> Parked? { replies[index].map { Parked(requests[index], reply: $0) } }
 
     // MARK: Operations
 
@@ -206,13 +177,13 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         let touched = layout.objects(of: offset..<offset + length)
         let (first, last) = (touched.lowerBound, touched.upperBound)
         var request = Request(
-            reply: reply, kind: kind, offset: offset, length: length, firstObject: first, lastObject: last, next: first,
+            kind: kind, offset: offset, length: length, firstObject: first, lastObject: last, next: first,
             generation: tracker.headerReads.generation, start: objects.now)
         if request.isMap || (kind.isRead && first < last) {
             request.parts = [Bytes?](repeating: nil, count: Int(last - first) + 1)
         }
         outstanding += 1
-        let slot = storeInFreeSlot(request)
+        let slot = storeInFreeSlot(request, reply)
         if priorWait.limits | priorWait.gateway != 0 {
             slow.recordStart(slot, limits: priorWait.limits, gateway: priorWait.gateway)
             priorWait = (0, 0)
@@ -235,12 +206,14 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         dispatchQueuedRequests()
     }
 
-    private func storeInFreeSlot(_ request: consuming Request) -> Int32 {
+    private func storeInFreeSlot(_ request: consuming Request, _ reply: consuming Reply) -> Int32 {
         if let slot = free.popLast() {
             requests[Int(slot)] = request
+            replies[Int(slot)] = reply
             return slot
         }
         requests.append(request)
+        replies.append(reply)
         return Int32(requests.count - 1)
     }
 
@@ -321,12 +294,12 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         for slot in dispatchQueue {
             let request = requests[Int(slot)]
             guard request.next == request.firstObject, request.partsInFlight == 0, !request.isSubmitting,
-                let waiting = request.asParked
+                let waiting = asParked(Int(slot))
             else { continue }
             taken.append(waiting)
             freeSlot(slot)
         }
-        dispatchQueue.removeAll { requests[Int($0)].reply == nil }
+        dispatchQueue.removeAll { replies[Int($0)] == nil }
         return taken
     }
 
@@ -349,7 +322,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
 
     private func freeSlot(_ slot: Int32) {
         slow.forget(slot)
-        requests[Int(slot)].reply = nil
+        replies[Int(slot)] = nil
         requests[Int(slot)].kind = .discard
         requests[Int(slot)].parts = []
         free.append(slot)
@@ -500,7 +473,8 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         // Checked in place, since a copy of the request is expensive.
         guard requests[Int(slot)].partsInFlight == 0 else { return }
         let request = requests[Int(slot)]
-        guard request.isSubmitted, !request.isSubmitting, let reply = request.reply, !dispatchQueue.contains(slot)
+        guard request.isSubmitted, !request.isSubmitting, !dispatchQueue.contains(slot),
+            let reply = replies[Int(slot)].take()
         else {
             return
         }
@@ -508,9 +482,9 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         freeSlot(slot)
         let wasWide = request.firstObject < request.lastObject && wideChanges.ended(slot)
         if permit.isChecked, request.kind.isChange, request.errno == 0 {
-            request.asParked.map(acknowledgeIfPermitted)
-        } else if request.errno == Errno.blocklisted, tracker.isReopening, let refused = request.asParked {
-            parkForHandover([refused])
+            acknowledgeIfPermitted(Parked(request, reply: reply))
+        } else if request.errno == Errno.blocklisted, tracker.isReopening {
+            parkForHandover([Parked(request, reply: reply)])
         } else {
             reply.finish(outcome(of: request))
         }
@@ -552,9 +526,9 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
 
 extension Image: InvariantChecking {
     package func checkInvariants() {
-        let live = requests.filter { $0.reply != nil }
+        let live = liveRequests
         assert(outstanding == live.count && outstanding + free.count == requests.count, "\(id) has lost a slot")
-        assert(!isPumping && dispatchQueue.allSatisfy { requests[Int($0)].reply != nil }, "a free slot is queued")
+        assert(!isPumping && dispatchQueue.allSatisfy { replies[Int($0)] != nil }, "a free slot is queued")
         assert(!parked.contains(.ownership) || tracker.ownership.isTakingOver, "a request waits for no takeover")
         assert(!parked.contains(.ownership) || tracker.handover == nil, "a request has missed the handover")
         assert(!parked.contains(.handover) || tracker.handover?.errno == 0, "a request waits for no handover")

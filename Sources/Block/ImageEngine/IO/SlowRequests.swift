@@ -5,7 +5,7 @@ import Wire
 
 extension SlowRequest {
     /// Describes a request of an image. Nil for an extent query, whose latency matters less than that of data.
-    fileprivate init?<Objects, Reply>(_ request: Image<Objects, Reply>.Request, total: UInt64) {
+    fileprivate init?(_ request: ImageRequest, total: UInt64) {
         switch request.kind {
         case .read: self.init(.read, request.offset, request.length, total: total)
         case .write, .provision: self.init(.write, request.offset, request.length, total: total)
@@ -53,8 +53,8 @@ struct SlowRequests {
     mutating func forget(_ slot: Int32) { if !stages.isEmpty { stages[slot] = nil } }
 
     /// Records a request that has ended, `time` nanoseconds after it started.
-    mutating func recordCompletion<Objects, Reply>(
-        _ request: Image<Objects, Reply>.Request, _ slot: Int32, took time: UInt64, at now: UInt64
+    mutating func recordCompletion(
+        _ request: ImageRequest, _ slot: Int32, took time: UInt64, at now: UInt64
     ) {
         if let slow = describe(request, slot, time) { slowest.add(slow, at: now) }
     }
@@ -63,8 +63,8 @@ struct SlowRequests {
     mutating func forgetOld(at now: UInt64) { slowest.forgetOld(at: now) }
 
     /// The stages of a request.
-    func describe<Objects, Reply>(
-        _ request: Image<Objects, Reply>.Request, _ slot: Int32, _ nanoseconds: UInt64
+    func describe(
+        _ request: ImageRequest, _ slot: Int32, _ nanoseconds: UInt64
     ) -> SlowRequest? {
         let known = stages[slot] ?? Stages()
         guard var slow = SlowRequest(request, total: (nanoseconds + known.waitBeforeStart) / 1000) else { return nil }
@@ -83,7 +83,7 @@ extension Image {
     func slowRequests() -> [SlowRequest] {
         let now = objects.now
         let waiting = requests.indices.compactMap { index -> SlowRequest? in
-            guard requests[index].reply != nil, now &- requests[index].start >= FormatLimits.slowPendingNanoseconds
+            guard replies[index] != nil, now &- requests[index].start >= FormatLimits.slowPendingNanoseconds
             else {
                 return nil
             }

@@ -148,7 +148,7 @@ extension Image {
     func releaseOwnership(recording handleRecord: OpenHandleRecord) {
         let ownEntry = tracker.ownership.ownEntry
         guard tracker.ownership.state == .owner, !ownEntry.isShared, tracker.handover == nil, !tracker.watch.isClosing,
-            !requests.contains(where: { $0.reply != nil && $0.kind.isChange }), !parked.awaitsVote
+            !liveRequests.contains(where: \.kind.isChange), !parked.awaitsVote
         else { return }
         changeOwnership { $0.releaseOwnership() }
         submit(

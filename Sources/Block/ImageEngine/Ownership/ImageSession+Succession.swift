@@ -10,7 +10,8 @@ extension ImageSession {
 
     /// The changes that wait or are in flight. Those without data write zeros. Must be called on the loop.
     package var unfinishedChanges: [(reply: Reply, data: Bytes?, length: UInt64, keepsSpace: Bool)] {
-        let all = image.parked.all(.ownership) + image.parked.all(.vote) + image.requests.compactMap(\.asParked)
+        let all =
+            image.parked.all(.ownership) + image.parked.all(.vote) + image.requests.indices.compactMap(image.asParked)
         return all.compactMap { change in
             switch change.kind {
             case .write(let data): return (change.reply, data, change.length, false)

@@ -17,7 +17,7 @@ public struct OutputBatch: ~Copyable {
 
     /// Ends the current payload. Call this after a reply with large data, because a payload has few runs.
     public mutating func finish() {
-        expectedBytes = min(max(writer.count, expectedBytes - expectedBytes / 8), Limits.gatheredReplyBytes)
+        expectedBytes = min(max(writer.count, expectedBytes - expectedBytes / 64), Limits.gatheredReplyBytes)
         var closed = ByteWriter(ofPayload: 0)
         swap(&closed, &writer)
         finished.append(closed.finishPayload())

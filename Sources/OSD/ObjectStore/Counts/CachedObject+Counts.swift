@@ -42,8 +42,6 @@ extension CachedObject {
 }
 
 extension ObjectRecord {
-    package var hasLayout: Bool { attribute(VersionAttributes.layout) != nil }
-
     package func inheritedBlocks(of id: ObjectID) -> InheritedBlocks {
         InheritedBlocks(attribute(VersionAttributes.snapshots), isHead: id.snap == .head)
     }

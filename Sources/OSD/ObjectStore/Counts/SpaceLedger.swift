@@ -17,6 +17,11 @@ package final class SpaceLedger {
 
         fileprivate init(pool: PoolID, number: UInt16) { (self.pool, self.number) = (pool, number) }
 
+        /// `Dictionary` calls this.
+        package func _rawHashValue(seed: Int) -> Int {
+            (UInt64(bitPattern: pool.rawValue) << 16 | UInt64(number)).quickHash(seed: seed)
+        }
+
         package static func < (left: Bucket, right: Bucket) -> Bool {
             (left.pool, left.number) < (right.pool, right.number)
         }
@@ -107,8 +112,8 @@ package final class SpaceLedger {
 extension Dictionary where Value == SpaceCount {
     /// A count that becomes zero is removed.
     fileprivate mutating func add(_ change: SpaceCount, at key: Key) {
-        var count = self[key] ?? SpaceCount()
-        count.add(change)
-        self[key] = count.isZero ? nil : count
+        guard let index = index(forKey: key) else { return self[key] = change.isZero ? nil : change }
+        values[index].add(change)
+        if values[index].isZero { remove(at: index) }
     }
 }

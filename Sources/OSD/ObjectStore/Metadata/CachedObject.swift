@@ -162,27 +162,37 @@ final class CachedObject {
         precondition(unloaded == 0 || hasLoaded(index), "unit \(index) of \(id) is not loaded")
         guard position(of: index) != nil || unit != nil else { return }
         if packedWeight > 0 || unit?.isPacked == true { recordCorrection(of: unit, at: index) }
-        countChange(to: unit, at: index)
+        let old = position(of: index).map { UnitCount(units[$0]) } ?? UnitCount(nil)
+        countChange(from: old, to: UnitCount(unit), at: index)
+        if unit?.isDense == false { hasSparseChange = true }
         put(unit, at: index)
         if changedUnits.last != index { changedUnits.append(index) }
     }
 
+    /// What counts of a unit. Unlike its record, this is copied without counting references.
+    private struct UnitCount {
+        let present: UInt16
+        let storedBytes: Int64
+
+        @inline(__always)
+        init(_ unit: UnitRecord?) { (present, storedBytes) = (unit?.present ?? 0, Int64(unit?.storedBytes ?? 0)) }
+    }
+
     /// A changed unit no longer uses a shared record.
-    private func countChange(to new: UnitRecord?, at index: Int) {
-        let old = unit(index)
-        if new?.isDense == false { hasSparseChange = true }
-        if let slot = record?.slot(ofUnit: index) {
+    @inline(__always)
+    private func countChange(from old: UnitCount, to new: UnitCount, at index: Int) {
+        if record?.hasSlots == true, let slot = record?.slot(ofUnit: index) {
             record?.leave(slot)
             recordChanged = true
         } else {
-            countChange.metadata -= Int64(old?.storedBytes ?? 0)
+            countChange.metadata -= old.storedBytes
         }
-        countChange.metadata += Int64(new?.storedBytes ?? 0)
-        guard old?.present != new?.present, let record, !record.hasLayout else { return }
-        let inherited = record.inheritedBlocks(of: id)
+        countChange.metadata += new.storedBytes
+        guard old.present != new.present, let size = record?.size, record?.hasLayout == false else { return }
+        let inherited = record?.hasSnapshots == true ? record?.inheritedBlocks(of: id).mask(ofUnit: index) ?? 0 : 0
         countChange.data +=
-            inherited.ownBytes(of: new?.present ?? 0, inUnit: index, size: record.size)
-            - inherited.ownBytes(of: old?.present ?? 0, inUnit: index, size: record.size)
+            InheritedBlocks.bytes(of: new.present & ~inherited, inUnit: index, size: size)
+            - InheritedBlocks.bytes(of: old.present & ~inherited, inUnit: index, size: size)
     }
 
     /// What the transaction has changed in the count, except for extents. Call this when it ends.

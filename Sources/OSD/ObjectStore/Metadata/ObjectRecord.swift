@@ -20,20 +20,34 @@ package struct ObjectRecord: Equatable {
     package var number: UInt64
     package var size: UInt64 = 0
     package var mayHaveOmap = false
-    var attributes: [Attribute] = []
+    private(set) var attributes: [Attribute] = []
+    /// Whether it has the attributes `VersionAttributes.snapshots` and `layout`. Every write asks for these.
+    private(set) var hasSnapshots = false
+    package private(set) var hasLayout = false
     /// The numbers of the slots, by unit. The last one is not 0.
     private var slots: [UInt16] = []
 
     init(number: UInt64) { self.number = number }
 
-    package func attribute(_ name: Name) -> Bytes? { attributes.first { $0.name == name }?.value }
+    package func attribute(_ name: Name) -> Bytes? {
+        for index in attributes.indices where attributes[index].name == name { return attributes[index].value }
+        return nil
+    }
 
     mutating func set(_ name: Name, _ value: Bytes) {
         for index in attributes.indices where attributes[index].name == name {
             attributes[index].value.replace(with: value)
             return
         }
-        attributes.append(Attribute(name: name, value: value.compacted()))
+        setAttributes(attributes + [Attribute(name: name, value: value.compacted())])
+    }
+
+    mutating func remove(_ name: Name) { setAttributes(attributes.filter { $0.name != name }) }
+
+    mutating func setAttributes(_ all: [Attribute]) {
+        attributes = all
+        hasSnapshots = all.contains { $0.name == VersionAttributes.snapshots }
+        hasLayout = all.contains { $0.name == VersionAttributes.layout }
     }
 
     // MARK: Shared records
@@ -90,10 +104,11 @@ package struct ObjectRecord: Equatable {
         mayHaveOmap = try reader.readU8() & 1 != 0
         number = try reader.readU64()
         size = try reader.readU64()
-        attributes = try reader.readArray(atMost: StorageLimits.operations * 16) { r throws(WireError) in
+        let all = try reader.readArray(atMost: StorageLimits.operations * 16) { r throws(WireError) in
             let name = try r.readName(atMost: StorageLimits.attributeName)
             return Attribute(name: name, value: try r.readBytes(atMost: StorageLimits.attributeValue))
         }
+        setAttributes(all)
         if version == 2 {
             slots = try reader.readArray(atMost: CachedObject.allUnits.count) { r throws(WireError) in try r.readU16() }
         }

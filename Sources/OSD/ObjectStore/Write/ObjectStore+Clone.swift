@@ -23,7 +23,7 @@ extension ObjectStore {
         let copy = try findOrCreate(target)
         let number = copy.number
         copy.record?.size = record.size
-        copy.record?.attributes = record.attributes
+        copy.record?.setAttributes(record.attributes)
         copy.countChange.add(copy.dataCount(ofUnits: []))
         try keyEditor.copyOmap(of: source, to: copy, batch, &writer)
         for index in (0..<source.unitCount).reversed() {

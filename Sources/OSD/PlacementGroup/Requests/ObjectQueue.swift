@@ -71,7 +71,7 @@ struct ObjectQueue {
     /// True when the object has no work in progress, and no waiting requests, that would stop the request from
     /// beginning.
     func mayBegin(_ request: OperationRequest) -> Bool {
-        guard let activity = activities[request.object] else { return true }
+        guard !activities.isEmpty, let activity = activities[request.object] else { return true }
         return activity.allows(request, passing: activity.waiting.count)
     }
 

@@ -42,6 +42,16 @@ struct PendingRead {
     var isInvalidated = false
 }
 
+/// The number of a read or a load. The PG assigns it, so a cheap hash is enough.
+private struct ReadNumber: Hashable {
+    private let rawValue: UInt32
+
+    init(_ rawValue: UInt32) { self.rawValue = rawValue }
+
+    /// `Dictionary` calls this.
+    func _rawHashValue(seed: Int) -> Int { UInt64(rawValue).quickHash(seed: seed) }
+}
+
 /// A request whose steps are being executed.
 struct Execution {
     var request: OperationRequest
@@ -105,7 +115,7 @@ final class ObjectReader<Host: PGHost>: PGComponent<Host>, UsesScheduler, UsesEx
     UsesSender, UsesScrubber, UsesSalvager, UsesErasure
 {
     /// The reads and loads of this interval, by the number that their completion carries.
-    private var reads: [UInt32: PendingRead] = [:]
+    private var reads: [ReadNumber: PendingRead] = [:]
 
     var hasPendingReads: Bool { !reads.isEmpty }
 
@@ -118,13 +128,13 @@ final class ObjectReader<Host: PGHost>: PGComponent<Host>, UsesScheduler, UsesEx
 
     func registerRead(_ read: PendingRead) -> UInt32 {
         let number = allocateReadID()
-        reads[number] = read
+        reads[ReadNumber(number)] = read
         return number
     }
 
     private func allocateReadID() -> UInt32 {
         var number = nextSerial()
-        while !reads.isEmpty, reads[number] != nil { number = nextSerial() }
+        while !reads.isEmpty, reads[ReadNumber(number)] != nil { number = nextSerial() }
         return number
     }
 
@@ -135,7 +145,7 @@ final class ObjectReader<Host: PGHost>: PGComponent<Host>, UsesScheduler, UsesEx
         let number = allocateReadID()
         if host.load(need, number: number, for: slot) { return true }
         host.occurred(.waitedForLoad)
-        reads[number] = PendingRead(purpose: purpose())
+        reads[ReadNumber(number)] = PendingRead(purpose: purpose())
         return false
     }
 
@@ -147,7 +157,7 @@ final class ObjectReader<Host: PGHost>: PGComponent<Host>, UsesScheduler, UsesEx
         return false
     }
 
-    func endLoad(_ number: UInt32) -> PendingRead.Purpose? { reads.removeValue(forKey: number)?.purpose }
+    func endLoad(_ number: UInt32) -> PendingRead.Purpose? { reads.removeValue(forKey: ReadNumber(number))?.purpose }
 
     // MARK: Reads
 
@@ -206,9 +216,9 @@ final class ObjectReader<Host: PGHost>: PGComponent<Host>, UsesScheduler, UsesEx
     /// Reads an object's data at the client's offsets. The result goes to `readCompleted`.
     private func readData(of object: ObjectID, offset: UInt64, length: Int, number: UInt32) {
         if store.overlapsLostBlocks(offset: offset, length: UInt64(length), of: object),
-            let (request, client) = reads[number]?.purpose.request
+            let (request, client) = reads[ReadNumber(number)]?.purpose.request
         {
-            reads[number] = nil
+            reads[ReadNumber(number)] = nil
             return failRead(request, client)
         }
         guard let erasure, let layout = store.layout(of: object) else {
@@ -219,7 +229,7 @@ final class ObjectReader<Host: PGHost>: PGComponent<Host>, UsesScheduler, UsesEx
 
     func readCompleted(_ number: UInt32, _ outcome: ReadOutcome) {
         // A read of an older interval has no entry, and is ignored.
-        guard let read = reads.removeValue(forKey: number) else { return }
+        guard let read = reads.removeValue(forKey: ReadNumber(number)) else { return }
         if read.isInvalidated, isPrimary, let (request, client) = read.purpose.request {
             return scheduler.restartReadingRequest(request, client)
         }
@@ -257,11 +267,11 @@ final class ObjectReader<Host: PGHost>: PGComponent<Host>, UsesScheduler, UsesEx
     /// Completes a read whose data is in several buffers. A native client's plain read gets them without a copy; for
     /// other requests they are joined.
     func readCompleted(_ number: UInt32, pieces: [Bytes]) {
-        guard pieces.count > 1, let read = reads[number], !read.isInvalidated,
+        guard pieces.count > 1, let read = reads[ReadNumber(number)], !read.isInvalidated,
             case .request(let request, let client, _, _) = read.purpose, request.steps.count == 1,
             request.dialect == nil, !scrubber.isUnreadable(request.object)
         else { return readCompleted(number, .data(Bytes(joining: pieces))) }
-        reads[number] = nil
+        reads[ReadNumber(number)] = nil
         let reply = OperationReply(number: request.id.number, outcome: .done(errno: 0), version: info.lastUpdate)
         host.reply(reply, output: pieces, to: client)
         scheduler.endRead(request)
@@ -291,7 +301,7 @@ final class ObjectReader<Host: PGHost>: PGComponent<Host>, UsesScheduler, UsesEx
 
     /// Begins a client's request again.
     func restartRead(_ number: UInt32) {
-        reads[number]?.isInvalidated = true
+        reads[ReadNumber(number)]?.isInvalidated = true
         readCompleted(number, .data(.empty))
     }
 }
