@@ -107,6 +107,12 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     case imageIndex = "the index of images' objects"
     /// An increment of the map leaves out the snapshots that earlier epochs have removed.
     case smallIncrements = "small increments of the map"
+    /// Monitors drop old epochs that have moved no PG, and send each other the gaps.
+    case droppedEpochs = "dropping old epochs"
+    /// A degraded PG remembers the blocks that its trimmed log entries have changed, and backfill sends only those.
+    case changeHistory = "the history of changed blocks"
+    /// Backups store their tables in pages, and small changes as patches.
+    case pagedBackups = "a backup in format 2"
 
     /// The level that introduces the feature.
     package var level: FormatLevel { FormatLevel(rawValue: levelNumber) }
@@ -133,7 +139,7 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
             .stretchMode, .parentCache, .compression, .dashboard, .webhook:
             11
         case .attachmentOptions, .rollbackIndex, .sharedDeviceSessions, .brokenLinks, .spaceCounts, .reclaimedParents,
-            .imageIndex, .smallIncrements:
+            .imageIndex, .smallIncrements, .droppedEpochs, .changeHistory, .pagedBackups:
             12
         }
     }

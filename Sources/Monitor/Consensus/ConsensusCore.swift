@@ -104,6 +104,18 @@ package struct ConsensusCore: Sendable {
         }
     }
 
+    /// Records that the owner has learned the result of the decided epochs up to `epoch`, without their entries. None of
+    /// them may change the members.
+    package mutating func skipDecided(through epoch: Epoch, now: UInt64) -> [ConsensusAction] {
+        precondition(epoch > state.committed, "epoch \(epoch) is skipped after \(state.committed)")
+        return processEvent(now) { core in
+            // Another member has led in the meantime.
+            if core.leading != nil { core.stopLeading() }
+            (core.state.committed, core.state.accepted, core.fetchingUntil) = (epoch, nil, core.now)
+            core.catchUp()
+        }
+    }
+
     /// Adds a member to send heartbeats to. This is how a new member finds the others.
     package mutating func addContact(_ member: MemberID) { connectivity.addContact(member) }
 

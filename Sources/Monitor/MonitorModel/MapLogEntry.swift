@@ -3,7 +3,7 @@ import Wire
 
 /// One epoch that the monitors agree on, and the resulting map.
 package struct MapLogEntry: Sendable {
-    /// The encoded `OSDMap.Increment`.
+    /// The encoded `OSDMap.Increment`; empty for the last epoch of a gap.
     package var increment: Bytes
     /// The resulting map. Everyone can compute it from the increment and the previous map.
     package var map: OSDMap

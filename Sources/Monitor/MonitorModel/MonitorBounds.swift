@@ -25,6 +25,8 @@ package enum MonitorBounds {
     /// A full map is stored in addition to the increment at every multiple of this, so loading a map applies fewer
     /// increments than that.
     package static let epochsBetweenFullMaps: UInt32 = 256
+    /// This many of the newest epochs are never dropped.
+    package static let newestEpochsKept: UInt32 = 1024
     /// No cluster reaches a newer epoch than this, so an OSD that claims to know one is wrong.
     package static let newestEpoch = Epoch(1 << 31)
     /// The maximum number of epochs that can be declared lost at a time. A larger number is a typing error.

@@ -21,8 +21,8 @@ package struct MapLogError: Error, Hashable, CustomStringConvertible {
     package init(_ description: String) { self.description = description }
 }
 
-/// The cluster map as a log of epochs in an ordered store. It is never trimmed: an OSD derives the past intervals of
-/// its PGs from every epoch since the first that may have moved one, however long it was down.
+/// The cluster map as a log of epochs in an ordered store. Every epoch that may have moved a PG stays: an OSD derives
+/// the past intervals of its PGs from these, however long it was down. Other old epochs are replaced by an `EpochGap`.
 ///
 /// | key | value |
 /// |---|---|
@@ -30,13 +30,14 @@ package struct MapLogError: Error, Hashable, CustomStringConvertible {
 /// | `m/last` | u32 newest epoch, u32 the last epoch until then that may have moved PGs |
 /// | `m/full/` + u32 big-endian epoch | CRC-32C, encoded map: epoch 1 and every `MonitorBounds.epochsBetweenFullMaps`th |
 /// | `m/moved/` + u32 big-endian epoch | CRC-32C, u32 as in `m/last`: beside each whole map but the first |
-/// | `m/increment/` + u32 big-endian epoch | CRC-32C, encoded increment: every epoch from 2 |
+/// | `m/increment/` + u32 big-endian epoch | CRC-32C, encoded increment: every epoch from 2, unless it is dropped |
+/// | `m/gap/` + first and last dropped epoch, each u32 big-endian | CRC-32C, `EpochGap`: from level 12 |
 /// | `m/record/` + key | CRC-32C, value: what `MonitorRecords` has at the newest epoch |
 /// | `m/change/` + u32 big-endian epoch | CRC-32C, the records that changed with the epoch: each key, and its value if it has one |
 /// | `m/changes` | u32 the epoch until which the log has all changes of records |
 ///
 /// An epoch is one atomic durable commit of its increment, `m/last`, its records, and its full map if it has one. So
-/// the log has no gaps, wherever a failure cuts it off.
+/// the log lacks no epoch, wherever a failure cuts it off.
 package final class MapLog {
     /// The cluster whose maps these are.
     package let cluster: UniqueID
@@ -50,6 +51,7 @@ package final class MapLog {
     private var lastMove: Epoch
     /// The version of the identity on disk. Programs that do not know this version refuse the store.
     private var version: UInt8
+    var gaps = GapTable()
     let store: any KeyValueStore
     private static let fullMapInterval = MonitorBounds.epochsBetweenFullMaps
 
@@ -109,6 +111,7 @@ package final class MapLog {
         } catch {
             throw MapLogError("the monitor's store cannot be read: \(error)")
         }
+        log.gaps = try GapTable(in: store)
         try log.relogAllRecordsIfNeeded()
         return log
     }
@@ -255,6 +258,16 @@ package final class MapLog {
         return MonitorWrite(batch: batch.finish(), newest: end, isFlushed: isFlushed)
     }
 
+    /// Prepares epochs that another monitor has dropped. `entry` is the last of them.
+    func prepare(_ gap: EpochGap, endingIn entry: MapLogEntry) -> MonitorWrite {
+        precondition(gap.after == end && gap.end == entry.epoch, "a gap after \(gap.after) does not follow \(end)")
+        var batch = KeyBatchWriter()
+        Self.putState(after: entry, lastMove: lastMove, into: &batch)
+        put(gap, into: &batch)
+        end = gap.end
+        return MonitorWrite(batch: batch.finish(), newest: end, isFlushed: true)
+    }
+
     /// Records that everything up to this epoch is durable.
     func markDurable(_ epoch: Epoch) {
         precondition(
@@ -317,18 +330,23 @@ package final class MapLog {
     private static func put(_ entry: MapLogEntry, after lastMove: Epoch, into batch: inout KeyBatchWriter) -> Epoch {
         let lastMove = entry.mayMoveGroups ? entry.epoch : lastMove
         batch.put(Key.increment(entry.epoch), withChecksum(entry.increment))
+        if !entry.records.isEmpty { batch.put(Key.change(entry.epoch), withChecksum(encoded(entry.records))) }
+        putState(after: entry, lastMove: lastMove, into: &batch)
+        return lastMove
+    }
+
+    /// Makes the entry's epoch the newest.
+    private static func putState(after entry: MapLogEntry, lastMove: Epoch, into batch: inout KeyBatchWriter) {
         batch.put(Key.last, encodeNewestEpoch(entry.epoch, lastMove: lastMove))
         for change in entry.records {
             let key = Key.record(change.key)
             if let value = change.value { batch.put(key, withChecksum(value)) } else { batch.remove(key) }
         }
         batch.put(Key.changes, encodeEpoch(entry.epoch))
-        if !entry.records.isEmpty { batch.put(Key.change(entry.epoch), withChecksum(encoded(entry.records))) }
         if storesFullMap(entry.epoch) {
             batch.put(Key.full(entry.epoch), withChecksum(entry.map.encoded))
             batch.put(Key.lastMoveKey(entry.epoch), withChecksum(Bytes.encoding { $0.writeU32(lastMove.rawValue) }))
         }
-        return lastMove
     }
 
     private static func encodeNewestEpoch(_ epoch: Epoch, lastMove: Epoch) -> Bytes {
@@ -341,20 +359,24 @@ package final class MapLog {
     /// The newest full map up to which no PG has moved since `epoch`. A subscriber that tracks PGs may skip ahead to
     /// it. Nil if that would skip few epochs or none.
     package func skipTarget(from epoch: Epoch) throws(MapLogError) -> (epoch: Epoch, map: Bytes)? {
+        if let gap = droppedRange(around: epoch.next) { return (gap.upperBound, try fullMap(gap.upperBound)) }
         let stretch = Self.fullMapInterval
+        func whole(_ number: UInt32) -> Epoch {
+            droppedRange(around: Epoch(number * stretch))?.upperBound ?? Epoch(number * stretch)
+        }
         // Binary search over the full maps: the last move before a full map never decreases.
         var reached = (epoch.rawValue + stretch - 1) / stretch + 1, end = last.rawValue / stretch
-        guard reached <= end, try !mayHaveMovedPGs(since: epoch, before: reached) else { return nil }
+        guard reached <= end, try !mayHaveMovedPGs(after: epoch, through: whole(reached)) else { return nil }
         while reached < end {
             let middle = (reached + end + 1) / 2
-            if try mayHaveMovedPGs(since: epoch, before: middle) { end = middle - 1 } else { reached = middle }
+            if try mayHaveMovedPGs(after: epoch, through: whole(middle)) { end = middle - 1 } else { reached = middle }
         }
-        let whole = Epoch(reached * stretch)
-        return (whole, try fullMap(whole))
+        return (whole(reached), try fullMap(whole(reached)))
     }
 
-    private func mayHaveMovedPGs(since epoch: Epoch, before whole: UInt32) throws(MapLogError) -> Bool {
-        let whole = Epoch(whole * Self.fullMapInterval), key = Key.lastMoveKey(whole)
+    /// `whole` must have a full map.
+    func mayHaveMovedPGs(after epoch: Epoch, through whole: Epoch) throws(MapLogError) -> Bool {
+        let key = Key.lastMoveKey(whole)
         // Earlier releases did not store the last move.
         guard try Self.value(key, in: store) != nil else { return true }
         let bytes = try readVerified(key, "last move before epoch \(whole)")
@@ -369,10 +391,20 @@ package final class MapLog {
         try readVerified(Key.full(epoch), "map of epoch \(epoch)")
     }
 
-    /// The encoded increment that made an epoch from 2 to `last`.
+    /// The encoded increment that made an epoch from 2 to `last`, which is not dropped.
     package func increment(_ epoch: Epoch) throws(MapLogError) -> Bytes {
         try readVerified(Key.increment(epoch), "increment of epoch \(epoch)")
     }
+
+    func decodedIncrement(_ epoch: Epoch) throws(MapLogError) -> OSDMap.Increment {
+        let bytes = try increment(epoch)
+        do throws(WireError) { return try OSDMap.Increment(decoding: bytes) } catch {
+            throw MapLogError("epoch \(epoch) in the monitor's store is damaged: \(error)")
+        }
+    }
+
+    /// The last epoch of those after `epoch` that the log has without a gap.
+    func lastBeforeGap(after epoch: Epoch) -> Epoch { nextGap(from: epoch.next)?.lowerBound.previous ?? last }
 
     /// The records that changed with an epoch.
     func changes(of epoch: Epoch) throws(MapLogError) -> [RecordChange] {
@@ -393,6 +425,7 @@ package final class MapLog {
         var found: [Bytes] = []
         var size = 0
         var next = epoch.next
+        let last = lastBeforeGap(after: epoch)
         while next <= last, found.count < MonitorLimits.increments {
             let bytes = try increment(next)
             if !found.isEmpty, size + bytes.count > MonitorBounds.updateBytes { break }
@@ -405,14 +438,14 @@ package final class MapLog {
 
     // MARK: Store
 
-    private static func withChecksum(_ bytes: Bytes) -> Bytes {
+    static func withChecksum(_ bytes: Bytes) -> Bytes {
         Bytes.encoding(capacity: bytes.count + 4) { writer in
             writer.writeU32(Checksum.crc32c(bytes))
             writer.writeRaw(bytes)
         }
     }
 
-    private func readVerified(_ key: Bytes, _ what: String) throws(MapLogError) -> Bytes {
+    func readVerified(_ key: Bytes, _ what: String) throws(MapLogError) -> Bytes {
         guard let value = try Self.value(key, in: store) else {
             throw MapLogError("the \(what) is missing from the monitor's store: it is damaged")
         }
@@ -435,7 +468,7 @@ package final class MapLog {
         do throws(KeyValueError) { try store.write([batch], .durable) } catch { throw MapLogError(error.description) }
     }
 
-    private enum Key {
+    enum Key {
         static let identity = Bytes("m/identity")
         static let last = Bytes("m/last")
         static let changes = Bytes("m/changes")

@@ -70,7 +70,11 @@ package protocol MonitorEnvironment: AnyObject {
     /// The stored increment of an epoch from 2 on; nil when the store failed.
     func increment(_ epoch: Epoch) -> Bytes?
 
-    /// A much later full map up to which no PG has moved since `epoch`; nil if there is none.
+    /// The checksum of an epoch's map, if the epoch is dropped. It then has no increment.
+    func checksum(ofDropped epoch: Epoch) -> UInt32?
+
+    /// A much later full map up to which no PG has moved since `epoch`; nil if there is none. There is one if the next
+    /// epoch is dropped.
     func skipTarget(from epoch: Epoch) -> (epoch: Epoch, map: Bytes)?
 
     /// The encoded first map of the cluster.
@@ -107,6 +111,7 @@ extension MonitorEnvironment {
     package var monitors: [QuorumMember] { [] }
     package func isKnown(_ epoch: Epoch, by monitor: MonitorRecord) -> Bool { true }
 
+    package func checksum(ofDropped epoch: Epoch) -> UInt32? { nil }
     package func increment(_ epoch: Epoch) -> Bytes? { increments(after: epoch.previous).first }
 }
 

@@ -48,10 +48,8 @@ extension Members {
 extension MapLog {
     /// A stored epoch, as the value that was agreed on.
     func readAgreedEntry(_ epoch: Epoch) throws(MapLogError) -> Entry {
-        let bytes = try increment(epoch), records = try changes(of: epoch)
-        do throws(WireError) {
-            let monitors = try OSDMap.Increment(decoding: bytes).monitors
-            return Entry(increment: bytes, records: records, monitors: monitors)
-        } catch { throw MapLogError("epoch \(epoch) in the monitor's store is damaged: \(error)") }
+        Entry(
+            increment: try increment(epoch), records: try changes(of: epoch),
+            monitors: try decodedIncrement(epoch).monitors)
     }
 }

@@ -189,7 +189,12 @@ final class MonitorQuorum {
         lastTick = now
         if core.isUpToDate { isCurrent = true }
         if core.isRolledBack, writes.isEmpty { resetIdentity() }
+        if writes.isEmpty, map.supports(.droppedEpochs) { dropOldEpochs() }
         return ended
+    }
+
+    private func dropOldEpochs() {
+        do { if let drop = try log.prepareDrop() { write(drop) {} } } catch { process.stop(because: "\(error)") }
     }
 
     /// True for a session that this monitor has opened.
@@ -240,6 +245,18 @@ final class MonitorQuorum {
         }
         guard try decodedEpochs.canHandle(message, after: map) else { return }
         perform(try core.receive(message, from: member, now: process.nowMilliseconds))
+    }
+
+    /// Handles epochs that another monitor has dropped. Throws without any effect if they do not fit the maps.
+    func received(_ gap: EpochGap, endingIn last: Bytes, on session: SessionID) throws(WireError) {
+        guard sessions.name(of: session) != nil, (gap.after..<gap.end).contains(map.epoch) else { return }
+        let entry = try gap.entry(leadingFrom: map, to: try OSDMap(decoding: last))
+        write(log.prepare(gap.rest(after: map.epoch), endingIn: entry)) { [self] in
+            log.markDurable(entry.epoch)
+            decided([entry])
+        }
+        apply(entry)
+        processEvent { $0.skipDecided(through: entry.epoch, now: $1) }
     }
 
     /// Delays serving, because other monitors may be about to report newer epochs.
@@ -300,11 +317,7 @@ final class MonitorQuorum {
                 if case .commit(_, let agreed) = action {
                     let entry = try decodedEpochs.readAndForget(agreed, after: map)
                     entries.append(entry)
-                    map = entry.map
-                    for change in entry.records { records.apply(change) }
-                    if entry.records.contains(where: { MonitorRecords.isJoiningMonitor($0.key) }) {
-                        joiningMonitors = records.joiningMonitors
-                    }
+                    apply(entry)
                     continue
                 }
                 // Epochs must reach the disk before anything that is accepted after them.
@@ -324,15 +337,28 @@ final class MonitorQuorum {
                 // A monitor that was removed must not learn new keys.
                 case .sendEntries(_, let to) where !records.mayVote(sessions.known[to.rawValue]?.name ?? ""): continue
                 case .sendEntries(let epoch, let to):
-                    let message = try ConsensusMessage.entries(after: epoch, until: log.last) {
-                        try log.readAgreedEntry($0)
-                    }
-                    sessions.send(.agree(core.me, message), to: to, process)
+                    sessions.send(try messageWithEpochs(after: epoch), to: to, process)
                 case .commit: preconditionFailure("taken above")
                 }
             }
             store(&entries)
         } catch { process.stop(because: "\(error)") }
+    }
+
+    private func apply(_ entry: MapLogEntry) {
+        map = entry.map
+        for change in entry.records { records.apply(change) }
+        if entry.records.contains(where: { MonitorRecords.isJoiningMonitor($0.key) }) {
+            joiningMonitors = records.joiningMonitors
+        }
+    }
+
+    private func messageWithEpochs(after epoch: Epoch) throws -> QuorumMessage {
+        if let gap = try log.gap(around: epoch.next) { return .gap(gap, map: try log.fullMap(gap.end)) }
+        let entries = try ConsensusMessage.entries(after: epoch, until: log.lastBeforeGap(after: epoch)) {
+            try log.readAgreedEntry($0)
+        }
+        return .agree(core.me, entries)
     }
 
     /// A sole voter need not record the entries that it accepts, because everything in its log is agreed on. The

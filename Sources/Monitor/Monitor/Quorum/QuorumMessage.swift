@@ -21,6 +21,8 @@ enum QuorumMessage {
     case takenBack
     /// Fills a jumbo frame, so that a monitor behind a wrong MTU leaves the quorum. Needs `ClusterFeature.brokenLinks`.
     case padding
+    /// Replaces the entries that the receiver has asked for, because the sender has dropped them. `map` is their last map.
+    case gap(EpochGap, map: Bytes)
 
     private static let paddingBytes = 9000
 }
@@ -64,6 +66,10 @@ extension QuorumMessage {
             case .padding:
                 writer.writeU8(7)
                 writer.writeRaw(Bytes(repeating: 0, count: Self.paddingBytes))
+            case .gap(let gap, let map):
+                writer.writeU8(8)
+                gap.encode(into: &writer)
+                writer.writeBytes(map)
             }
         }
     }
@@ -86,6 +92,7 @@ extension QuorumMessage {
         case 7:
             _ = try reader.readRaw(Self.paddingBytes)
             self = .padding
+        case 8: self = .gap(try EpochGap(from: &reader), map: try reader.readBytes(atMost: MapLimits.encodedSize))
         case let kind: throw WireError("unknown quorum message of kind \(kind)")
         }
         try reader.expectEnd()

@@ -265,6 +265,7 @@ package final class QuorumMonitor {
         case .hello(let monitor, let wallSeconds, let release, let diskFree):
             try quorum.handleGreeting(monitor, at: wallSeconds, release, diskFree: diskFree, on: session)
         case .agree(let member, let message): try quorum.received(message, from: member, on: session)
+        case .gap(let gap, let map): try quorum.received(gap, endingIn: map, on: session)
         case .client(let client, let event):
             return handleClientEvent(event, to: ClientSessions.ForwardedSession(peerSession: session, client: client))
         case .reply(let client, let message):
@@ -460,6 +461,10 @@ extension QuorumMonitor: MonitorEnvironment {
 
     package func increment(_ epoch: Epoch) -> Bytes? {
         readOrStop(nil) { () throws(MapLogError) in try log.increment(epoch) }
+    }
+
+    package func checksum(ofDropped epoch: Epoch) -> UInt32? {
+        readOrStop(nil) { () throws(MapLogError) in try log.gap(around: epoch)?.checksum(of: epoch) }
     }
 
     package func skipTarget(from epoch: Epoch) -> (epoch: Epoch, map: Bytes)? {

@@ -20,6 +20,11 @@ final class MemoryStore: KeyValueStore {
         for batch in batches {
             batch.forEach { key, value in
                 recent.updateValue(value.map { Bytes(copying: $0) }, forKey: Bytes(copying: key))
+            } removingRange: { lower, upper in
+                let range = Bytes(copying: lower)..<Bytes(copying: upper)
+                for key in Array(durable.keys) + recent.keys where range.contains(key) {
+                    recent.updateValue(nil, forKey: key)
+                }
             }
         }
         if durability == .durable { try flush() }
