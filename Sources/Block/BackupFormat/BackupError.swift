@@ -27,6 +27,13 @@ package struct BackupError: Error, Hashable, Sendable, CustomStringConvertible {
     package static func invalid(_ text: String) -> BackupError { BackupError(errno: EINVAL, text) }
     static func damaged(_ text: String) -> BackupError { BackupError(errno: EIO, text, kind: .damaged) }
 
+    /// Returns damage as a failure. Throws only if the target itself fails.
+    static func catchingDamage<Value>(_ read: () async throws -> Value) async throws -> Result<Value, BackupError> {
+        do { return .success(try await read()) } catch let error as BackupError where error.kind == .damaged {
+            return .failure(error)
+        }
+    }
+
     /// Returns the error with `subject` as a prefix of its message.
     package func withContext(_ subject: String) -> BackupError {
         BackupError(errno: errno, "\(subject): \(description)", kind: kind)

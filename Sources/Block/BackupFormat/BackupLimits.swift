@@ -1,10 +1,15 @@
+import Wire
+
 /// The limits of backups.
 package enum BackupLimits {
     /// The bytes of an image in one block.
     package static let blockBytes = 2 << 20
-    /// The maximum number of data blocks in one backup: 64 TiB. A manifest is encrypted in one piece of less than 2
-    /// GiB.
+    /// The maximum number of data blocks in one backup: 64 TiB. A restore keeps the whole table in memory.
     static let blocks = 1 << 25
+    /// The most entries in a page of a table.
+    package static let fanOut = 128
+    /// The most patches of one block. A restore needs a request for each.
+    static let patches = 4
     static let manifestBytes = Int(Int32.max)
     /// The maximum size of a manifest head, which includes the image's metadata.
     static let headBytes = 64 << 20
@@ -16,7 +21,7 @@ package enum BackupLimits {
     static let documentBytes = 16 << 20
     package static let nameBytes = 128
     /// How many blocks or requests are in progress at once. This bounds the memory.
-    package static let width = 16
+    package static var width: Int { HostResources.current.count(perCores: 1, in: 16...64) }
     /// The maximum number of tries for a step that conflicts with other workers.
     static let conflictRetries = 16
     /// The maximum number of unfinished attempts in an image's record.

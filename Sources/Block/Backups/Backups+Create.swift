@@ -44,7 +44,8 @@ extension Backups {
         try await target.requireWritable()
         var job = Job(name: name, run: run, time: target.environment.now(), progress: progress, count: found.count)
         job.isFull = isFull
-        job.recordsLineage = try await cluster.map().level.supports(.poolBackups)
+        let level = try await cluster.map().level
+        (job.recordsLineage, job.isPaged) = (level.supports(.poolBackups), level.supports(.pagedBackups))
         job.pool = pool
         if case .group(let spec) = scope {
             guard !found.isEmpty else { throw BackupError.invalid("group '\(spec)' has no images: add some first") }
@@ -116,6 +117,8 @@ extension Backups {
         var pool: BackedUpPool?
         /// True if the cluster's format level allows a backup to record its pool and its origins.
         var recordsLineage = false
+        /// True if the cluster's format level allows pages and patches.
+        var isPaged = false
 
         /// Whether a backup is the result of an earlier call with the same name and run. Two schedules may use the same
         /// name.
@@ -223,7 +226,7 @@ extension Backups {
         let written = try await SnapshotSource.with(snapshot, of: image) { source in
             func upload() async throws -> ImageBackups.WriteResult {
                 try await ImageBackups(of: image, at: target).write(
-                    subject, from: source, isFull: job.isFull,
+                    subject, from: source, isFull: job.isFull, isPaged: job.isPaged,
                     isDone: { job.matches($0) && (job.group == nil || $0.token == token) },
                     progress: job.reportProgress, sent: { result.bytesSent += UInt64($0) })
             }

@@ -71,6 +71,17 @@ struct SnapshotSource: BackupSource {
         }
     }
 
+    func withBase<Output>(_ token: String?, _ body: ((any BackupSource)?) async throws -> Output) async throws -> Output
+    {
+        guard let token else { return try await body(nil) }
+        guard let base = ClusterImage.snapshot(token, in: info.header) else { throw Self.removed }
+        do { return try await Self.with(base, of: owner) { try await body($0) } } catch let error as RBDError
+            where error.errno == ENOENT
+        {
+            throw Self.removed
+        }
+    }
+
     func requireSnapshots(base token: String?) async throws {
         let header = try await owner.readCurrentInfo().header
         guard header.snapshots.contains(where: { $0.id == snapshot.id && !$0.isBeingRemoved }),

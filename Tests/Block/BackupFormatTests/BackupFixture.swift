@@ -18,8 +18,9 @@ struct ModelImage: Sendable {
             content = Array(content.prefix(Int.random(in: 1...18, using: &random)))
             content += Array(repeating: 0, count: Int.random(in: 0...6, using: &random))
         }
-        let start = Int.random(in: content.indices, using: &random) / Self.blockBytes * Self.blockBytes
-        let value = UInt8.random(in: 0...3, using: &random)
+        let position = Int.random(in: content.indices, using: &random)
+        let (start, value) = (position / Self.blockBytes * Self.blockBytes, UInt8.random(in: 0...3, using: &random))
+        guard random.oneIn(2) else { return content[position] = value }
         for index in start..<min(content.count, start + Self.blockBytes) { content[index] = value }
     }
 
@@ -66,6 +67,11 @@ private struct ModelAccess: ImageRecordStore, BackupSource {
         }
     }
 
+    func withBase<Output>(_ base: String?, _ body: ((any BackupSource)?) async throws -> Output) async throws -> Output
+    {
+        try await body(base.map { ModelAccess(image: image, scheduler: scheduler, token: $0) })
+    }
+
     func requireSnapshots(base: String?) async throws {
         let image = try await scheduler.step { self.image.value }
         guard image.snapshot(token) == nil || base.map(image.snapshot) == .some(nil) else { return }
@@ -96,9 +102,12 @@ struct BackupFixture: Sendable {
     var facts: Shared<Facts>
     var key: BackupKey?
     var protection = Protection()
+    /// Nil for the format without pages and patches.
+    var fanOut: Int?
+    var blockBytes = ModelImage.blockBytes
 
-    init(seed: UInt64, key: BackupKey? = nil) async throws {
-        (facts, self.key) = (Shared(Facts(random: Seeded(seed: seed))), key)
+    init(seed: UInt64, key: BackupKey? = nil, fanOut: Int? = 2) async throws {
+        (facts, self.key, self.fanOut) = (Shared(Facts(random: Seeded(seed: seed))), key, fanOut)
         try await target().probe()
     }
 
@@ -113,7 +122,8 @@ struct BackupFixture: Sendable {
         var settings = TargetSettings(name: "offsite", location: "")
         settings.key = key
         var environment = BackupTarget.Environment()
-        (environment.width, environment.blockBytes) = (1, ModelImage.blockBytes)
+        (environment.width, environment.blockBytes) = (1, blockBytes)
+        environment.fanOut = fanOut ?? environment.fanOut
         environment.now = { facts.value.now }
         environment.random = { facts.change { $0.random.next() } }
         return try BackupTarget(
@@ -141,7 +151,7 @@ struct BackupFixture: Sendable {
             name: name, time: facts.value.now, image: .init(name: Self.image, size: access.size))
         subject.token = name.text
         let written = try await ImageBackups(of: access, at: try target(scheduler)).write(
-            subject, from: access, isDone: { $0.name == name })
+            subject, from: access, isPaged: fanOut != nil, isDone: { $0.name == name })
         facts.change { _ = $0.acknowledged.insert(name) }
         try await scheduler.step {
             image.change { image in
@@ -206,6 +216,10 @@ struct BackupFixture: Sendable {
         try await check(comment())
         try #require(try await names() == [last.head.name], comment())
         try #require(files.value.names(containing: "/manifests/").count == 1, comment())
-        try #require(files.value.names(containing: "/blocks/").count == last.head.blocks, comment())
+        for name in files.value.names(containing: "/blocks/") {
+            let without = copy()
+            without.files.change { $0.contents[name] = nil }
+            try #require(try await without.target().verify([last]).count == 1, "\(name) is garbage: \(comment())")
+        }
     }
 }

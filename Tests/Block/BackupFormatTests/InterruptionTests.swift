@@ -21,7 +21,7 @@ import Testing
     }
 
     private func fixture(_ seed: UInt64, key: BackupKey? = nil) async throws -> BackupFixture {
-        let fixture = try await BackupFixture(seed: seed, key: key)
+        let fixture = try await BackupFixture(seed: seed, key: key, fanOut: seed % 5 == 0 ? nil : 2)
         for _ in 0..<2 { try await fixture.backUp() }
         return fixture
     }

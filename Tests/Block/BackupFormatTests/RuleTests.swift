@@ -5,8 +5,8 @@ import Wire
 
 @Suite struct RuleTests {
     /// Backups that each change the first block.
-    private func fixture(backups: UInt8, key: BackupKey? = nil) async throws -> BackupFixture {
-        let fixture = try await BackupFixture(seed: 1, key: key)
+    private func fixture(backups: UInt8, key: BackupKey? = nil, fanOut: Int? = nil) async throws -> BackupFixture {
+        let fixture = try await BackupFixture(seed: 1, key: key, fanOut: fanOut)
         for value in 0..<backups { try await fixture.backUp { $0.content[0] = 10 + value } }
         return fixture
     }
@@ -64,8 +64,8 @@ import Wire
         #expect(try await copy.prune().findings.isEmpty)
     }
 
-    @Test func lockedChainIsReplacedAfterHalfTheRetention() async throws {
-        var fixture = try await fixture(backups: 1)
+    @Test(arguments: [nil, 2]) func lockedChainIsReplacedAfterHalfTheRetention(fanOut: Int?) async throws {
+        var fixture = try await fixture(backups: 1, fanOut: fanOut)
         fixture.protection = Protection(isVersioned: true, retentionSeconds: 100)
         let start = fixture.facts.value.now
         var made: [StoredBackup] = []
@@ -85,8 +85,10 @@ import Wire
         try await fixture.checkNothingIsLeft("")
     }
 
-    @Test(arguments: [false, true]) func corruptByteNeverRestoresWrongData(isEncrypted: Bool) async throws {
-        let start = try await fixture(backups: 1, key: isEncrypted ? .generate() : nil)
+    @Test(arguments: [false, true], [nil, 2]) func corruptByteNeverRestoresWrongData(isEncrypted: Bool, fanOut: Int?)
+        async throws
+    {
+        let start = try await fixture(backups: 1, key: isEncrypted ? .generate() : nil, fanOut: fanOut)
         for name in start.files.value.names(containing: "cluster.") {
             for position in 0..<(start.files.value.contents[name]?.count ?? 0) {
                 let fixture = start.copy()

@@ -2,6 +2,7 @@
 
 import errno
 import os
+import random
 import secrets
 import signal
 import time
@@ -74,7 +75,8 @@ def test_only_changes_travel_and_backups_go_in_any_order(images, target):
     assert history.back_up("db", "fourth") == 0
     assert images.snapshots("db") == [] and hidden_snapshots(images, "db") == 1
     assert "4 of 4" in target.backup("verify", target.name)
-    for name, blocks in [("second", 6), ("fourth", 6), ("first", 4)]:
+    # In the end, four blocks and one patch are left.
+    for name, blocks in [("second", 6), ("fourth", 6), ("first", 5)]:
         target.remove("db", name)
         del history.contents["db", name]
         history.check()
@@ -83,6 +85,22 @@ def test_only_changes_travel_and_backups_go_in_any_order(images, target):
     assert history.back_up("db", "fifth") == 4
     assert target.names("db") == ["third", "fifth"]
     history.check()
+
+
+def test_scattered_changes_send_little_more_than_their_size(images, target, workspace):
+    images.create("db", "300M", random_bytes(4 * MIB) * 32)
+    history = History(target)
+    history.back_up("db", "first")
+    rng = random.Random(1)
+    for name in ("second", "third"):
+        before = set(target.files("*"))
+        images.io("db", *(f"write -P {rng.randrange(1, 256)} {n * 4096} 4k" for n in rng.sample(range(32768), 164)))
+        history.back_up("db", name)
+        assert sum(path.stat().st_size for path in set(target.files("*")) - before) < MIB
+    history.check()
+    script = Command(workspace, "/usr/bin/python3", TOP / "docs/examples/restore_backup.py")
+    script(target.location, target.spec("db"), "third", "plain")
+    assert_same((workspace / "plain").read_bytes(), history.contents["db", "third"])
 
 
 def test_resizes_rollbacks_and_snapshots(images, target):
@@ -185,7 +203,8 @@ def test_interrupted_restore_is_not_usable_and_continues(images, target):
         for index in range(count):
             disk.pwrite(random_bytes(512, str(index)), index * BLOCK)
     target.create("db", "first")
-    blocks = target.files("blocks")
+    # Pages have longer names.
+    blocks = [path for path in target.files("blocks") if len(path.name) == 13]
     repair = stall_at(blocks[-2])
     restore = ("restore", target.name, target.spec("db"), "--as", "copy")
     original = "rbd_header." + images.rbd.json("info", "db")["id"]

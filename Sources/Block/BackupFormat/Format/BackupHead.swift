@@ -95,12 +95,14 @@ package struct BackupHead: Codable, Hashable, Sendable {
     /// A counter that orders the backups with the same `id`, without relying on a clock.
     package var sequence: UInt64
     package var blockSize: Int
-    /// The number of entries in the block table.
+    /// The number of blocks that are not all zeros.
     package var blocks: Int
     /// The bytes of the blocks that this backup has added.
     package var addedBytes: UInt64
-    /// The locks of this attempt, and of each earlier attempt whose blocks it references. Empty without object lock.
+    /// The locks of the attempts from the oldest whose blocks it references to this one. Empty without object lock.
     var locks: [Lock]
+    /// The most entries in a page of the table; nil if the table has no pages.
+    var fanOut: Int?
     /// The SHA-256 of the table; hexadecimal.
     var tableDigest = ""
 

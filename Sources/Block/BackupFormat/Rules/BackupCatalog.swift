@@ -19,9 +19,11 @@ package struct DamagedBackup: Hashable, Sendable {
     package var chain: ChainName
     package var number: UInt64
     package var error: BackupError
+    /// Nil if the head is unreadable.
+    var ownName: Name?
 
-    /// A generated name for commands, because the real name is unreadable.
-    package var name: Name { Name("\(Self.namePrefix)\(chain.id)-\(number)") }
+    /// The name for commands. It is generated if the real name is unreadable.
+    package var name: Name { ownName ?? Name("\(Self.namePrefix)\(chain.id)-\(number)") }
     package static let namePrefix = "damaged-"
 
     /// The health finding that reports this backup.

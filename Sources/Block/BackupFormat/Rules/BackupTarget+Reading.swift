@@ -5,7 +5,7 @@ import Wire
 /// Reading the data of backups. Every block is compared with its digest before it is returned.
 extension BackupTarget {
     /// Passes the backup's non-zero blocks to `body` in order, starting with the block at `offset`. `progress` counts
-    /// blocks. If `skip` is given, it receives the byte range and the error of each damaged block, and reading
+    /// blocks. If `skip` is given, it receives the byte range and the error of each damaged block or page, and reading
     /// continues.
     package func read(
         _ backup: StoredBackup, from offset: UInt64 = 0, skip: ((Range<UInt64>, BackupError) -> Void)? = nil,
@@ -13,23 +13,32 @@ extension BackupTarget {
         _ body: (_ offset: UInt64, Bytes) async throws -> Void
     ) async throws {
         let (chain, head) = (self[backup.chain], backup.head)
+        func skipOrThrow(_ error: BackupError, in range: Range<UInt64>) async throws {
+            // Do not skip blocks that are missing because the backup was removed.
+            guard let skip, case let failure = await annotateError(error, backup), failure.errno != ENOENT else {
+                throw error
+            }
+            skip(range, failure)
+        }
         do {
-            let blocks = try await blocks(of: backup)
+            var lostPages: [(PageEntry, BackupError)] = []
+            let blocks = try await blocks(of: backup, skip: skip == nil ? nil : { lostPages.append(($0, $1)) })
+            for (page, error) in lostPages {
+                let indices = TableLayout(head).blocks(of: .page(page)).clamped(to: 0..<head.blockCount)
+                let (start, end) = (
+                    head.range(ofBlock: indices.lowerBound), head.range(ofBlock: indices.upperBound - 1)
+                )
+                try await skipOrThrow(error, in: start.lowerBound..<end.upperBound)
+            }
             let remaining = blocks.drop { head.range(ofBlock: $0.index).upperBound <= offset }
             var done = UInt64(blocks.count - remaining.count)
-            try await remaining.pipeline(width: environment.width) {
-                try await chain.readOrDamage($0, count: head.range(ofBlock: $0.index).count)
+            try await remaining.pipeline(width: environment.width) { block in
+                try await BackupError.catchingDamage { try await chain.read(block, of: head) }
             } take: { block, result in
                 let range = head.range(ofBlock: block.index)
                 switch result {
                 case .success(let content): try await body(range.lowerBound, content)
-                case .failure(let error):
-                    // Do not skip blocks that are missing because the backup was removed.
-                    guard let skip, case let failure = await annotateError(error, backup), failure.errno != ENOENT
-                    else {
-                        throw error
-                    }
-                    skip(range, failure)
+                case .failure(let error): try await skipOrThrow(error, in: range)
                 }
                 done += 1
                 progress(done, UInt64(blocks.count))
@@ -57,7 +66,7 @@ extension BackupTarget {
                 var results: [BlockEntry: BackupError?] = [:]
                 try await blocks.pipeline(width: environment.width) { [known] block -> BackupError? in
                     if let result = known[block] { return result }
-                    let result = try await chain.readOrDamage(block, count: head.range(ofBlock: block.index).count)
+                    let result = try await BackupError.catchingDamage { try await chain.read(block, of: head) }
                     guard case .failure(let error) = result else { return nil }
                     return error
                 } take: { block, result in
@@ -80,12 +89,14 @@ extension BackupTarget {
         return failures
     }
 
-    private func blocks(of backup: StoredBackup) async throws -> [BlockEntry] {
+    private func blocks(of backup: StoredBackup, skip: ((PageEntry, BackupError) -> Void)? = nil) async throws
+        -> [BlockEntry]
+    {
         guard let manifest = try await self[backup.chain].readManifest(backup.attempt), manifest.head == backup.head
         else {
             throw BackupError.missingManifest
         }
-        return manifest.blocks
+        return try await self[backup.chain].expand(manifest, skip: skip, where: { _ in true }).compactMap(\.block)
     }
 
     /// Adds the backup's name to the error. Returns ENOENT instead if the backup was removed.
@@ -99,15 +110,5 @@ extension BackupTarget {
             // Report the original error, which is more useful.
         }
         return error.withContext(backup.description)
-    }
-}
-
-extension Chain {
-    /// Like `read`, but returns a failure result for a damaged block. Throws only if the target itself fails.
-    fileprivate func readOrDamage(_ block: BlockEntry, count: Int) async throws -> Result<Bytes, BackupError> {
-        do { return .success(try await read(block, count: count)) } catch let error as BackupError {
-            guard error.kind == .damaged else { throw error }
-            return .failure(error)
-        }
     }
 }

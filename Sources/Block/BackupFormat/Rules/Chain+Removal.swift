@@ -44,7 +44,9 @@ extension Chain {
         for _ in 0..<BackupLimits.conflictRetries {
             let highest = try await readHighestCommitNumber()
             switch try await scanReferences(upTo: highest) {
-            case .damaged(let backup): return backup
+            case .damaged(let backup):
+                try await endIfPagesAreDamaged()
+                return backup
             case .changed: continue
             case .newestMissing:
                 // Removing the newest backup first writes a commit with a higher number. If the retry finds no such
@@ -108,12 +110,29 @@ extension Chain {
                     continue
                 }
                 guard let manifest = try await readManifest(commit.attempt) else { return .changed }
-                for block in manifest.blocks { needed[block.attempt, default: []].insert(block.index) }
+                guard try await addReferences(of: manifest, commit.attempt, to: &needed) else { return .changed }
             } catch let error as BackupError where error.isUnreadable {
-                return .damaged(DamagedBackup(chain: name, number: number, error: error))
+                var damaged = DamagedBackup(chain: name, number: number, error: error)
+                // If only its table is damaged, the catalog lists the backup under its own name.
+                damaged.ownName = try? await readHead(readCommit(number).attempt)?.name
+                return .damaged(damaged)
             }
         }
         return .complete(needed: needed, lost: lost, listed: Set(numbers.flatMap(\.attempts)))
+    }
+
+    /// Adds the objects that a backup needs. Reads no page twice. False if the backup was removed meanwhile.
+    private func addReferences(
+        of manifest: Manifest, _ attempt: Attempt, to needed: inout [Attempt: Set<UInt64>]
+    ) async throws -> Bool {
+        do {
+            let entries = try await expand(manifest) { needed[$0.attempt, default: []].insert($0.storedIndex).inserted }
+            for (writer, index) in entries.lazy.flatMap(\.objects) { needed[writer, default: []].insert(index) }
+            return true
+        } catch let error as BackupError where error.isUnreadable {
+            guard try await !hasManifest([attempt]) else { throw error }
+            return false
+        }
     }
 
     /// The backup numbers up to `highest` that have manifests. Always includes `highest`, unless the chain is empty.

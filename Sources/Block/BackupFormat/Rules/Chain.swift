@@ -85,20 +85,51 @@ struct Chain: Sendable {
 
     // MARK: Blocks
 
-    /// Reads a block, and verifies its digest.
-    func read(_ block: BlockEntry, count: Int) async throws -> Bytes {
-        try await retryingOnDamage { try await readOnce(block, count: count) }
+    /// Reads a block of the backup with this head, applies its patches, and verifies its digest.
+    func read(_ block: BlockEntry, of head: BackupHead) async throws -> Bytes {
+        try await retryingOnDamage {
+            let length = head.range(ofBlock: block.index).count
+            var content = try await unpack(block.name, count: length...length)
+            for patch in block.patches {
+                let ranges = patch.pieces.ranges(blockSize: head.blockSize, length: length)
+                let count = ranges.reduce(0) { $0 + $1.count }
+                let pieces = try await unpack(patch.attempt.blockPath(block.index), count: count...count)
+                content = content.replacing(ranges, with: pieces)
+            }
+            guard target.codec.digest(content) == block.digest else {
+                throw BackupError.damaged(
+                    "block \(path(block.name))\(block.patches.isEmpty ? "" : " or one of its patches") is damaged")
+            }
+            return content
+        }
     }
 
-    private func readOnce(_ block: BlockEntry, count: Int) async throws -> Bytes {
-        let name = path(block.name)
-        guard let stored = try await store.read(name, first: BackupCodec.maxPackedSize(count)) else {
-            throw BackupError.damaged("block \(name) is missing")
+    /// Reads a page, and verifies its digest.
+    func read(_ page: PageEntry, _ layout: TableLayout) async throws -> [TableEntry] {
+        try await retryingOnDamage {
+            let bytes = try await unpack(page.name, count: 1...layout.maxBytes(blocks: page.blocks))
+            guard target.codec.digest(bytes) == page.digest, let entries = try? layout.decode(bytes, as: page),
+                entries.blockCount == page.blocks
+            else { throw BackupError.damaged("block \(path(page.name)) is damaged") }
+            return entries
         }
-        guard let content = target.codec.unpack(stored, label: label(block.name), atMost: count),
-            content.count == count, target.codec.digest(content) == block.digest
-        else { throw BackupError.damaged("block \(name) is damaged") }
+    }
+
+    private func unpack(_ inner: String, count: ClosedRange<Int>) async throws -> Bytes {
+        guard let stored = try await store.read(path(inner), first: BackupCodec.maxPackedSize(count.upperBound)) else {
+            throw BackupError.damaged("block \(path(inner)) is missing")
+        }
+        guard let content = target.codec.unpack(stored, label: label(inner), atMost: count.upperBound),
+            count.contains(content.count)
+        else { throw BackupError.damaged("block \(path(inner)) is damaged") }
         return content
+    }
+
+    /// Stores a block, a patch or a page. Returns the bytes that were sent.
+    func write(_ content: Bytes, as inner: String) async throws -> Int {
+        let stored = target.codec.pack(content, label: label(inner))
+        try await store.write(stored, as: path(inner))
+        return stored.count
     }
 
     /// Deletes the blocks of an attempt, except for the indices in `kept`. Locked blocks stay.
@@ -114,4 +145,20 @@ struct Chain: Sendable {
 extension BackupError {
     /// True if a commit or a manifest was read, and cannot be used.
     var isUnreadable: Bool { kind == .damaged || kind == .wrongKey }
+}
+
+extension Bytes {
+    /// A copy in which the ranges have the bytes of `pieces`, in order.
+    fileprivate func replacing(_ ranges: [Range<Int>], with pieces: Bytes) -> Bytes {
+        Bytes(count: count) { buffer in
+            withUnsafeBytes { buffer.copyMemory(from: $0) }
+            var offset = 0
+            for range in ranges {
+                pieces[offset..<offset + range.count].withUnsafeBytes {
+                    UnsafeMutableRawBufferPointer(rebasing: buffer[range]).copyMemory(from: $0)
+                }
+                offset += range.count
+            }
+        }
+    }
 }

@@ -11,6 +11,8 @@ package protocol BackupSource: Sendable {
     func rangesChanged(since token: String, below end: UInt64, _ body: (Range<UInt64>) -> Void) async throws -> Bool
     /// Nil if nothing is stored in the range.
     func read(_ range: Range<UInt64>) async throws -> Bytes?
+    /// Passes the earlier hidden snapshot that has `token` to `body`; nil without a token.
+    func withBase<Output>(_ token: String?, _ body: ((any BackupSource)?) async throws -> Output) async throws -> Output
     /// Throws if the snapshot, or the base snapshot with this token, was removed.
     func requireSnapshots(base token: String?) async throws
 }
@@ -28,20 +30,23 @@ extension ImageBackups {
 
     /// Makes a backup, unless `isDone` returns true for an existing backup of the image. `progress` receives the
     /// completed and total block counts. `sent` receives the size of each upload. With `isFull`, no existing block is
-    /// reused.
+    /// reused. `isPaged` selects the format with pages and patches, which earlier releases cannot read.
     package func write(
-        _ subject: BackupSubject, from source: any BackupSource, isFull: Bool = false, isDone: (BackupHead) -> Bool,
+        _ subject: BackupSubject, from source: any BackupSource, isFull: Bool = false, isPaged: Bool,
+        isDone: (BackupHead) -> Bool,
         progress: (_ done: UInt64, _ total: UInt64) -> Void = { _, _ in }, sent: (Int) -> Void = { _ in }
     ) async throws -> WriteResult {
         guard ChainName.isValidComponent(recordStore.imageID) else {
             throw BackupError.invalid("the image's id has special characters: back up a copy of it")
         }
+        let fanOut = isPaged ? target.environment.fanOut : nil
         var (isFullOfLeftovers, hasReclaimed) = (false, false)
         for _ in 0..<BackupLimits.conflictRetries {
             // Read the record before the commits, and update it by compare-and-swap. Then, if a commit found here comes
             // from this cluster, the record is guaranteed to list it.
             let old = try await recordStore.record()
-            var (record, base) = try await chooseChainAndBase(after: try old.map(ImageRecord.init), isFull: isFull)
+            var (record, base) = try await chooseChainAndBase(
+                after: try old.map(ImageRecord.init), isFull: isFull, fanOut: fanOut)
             if let done = try await catalog(record).backups.last(where: { isDone($0.head) }) {
                 return WriteResult(backup: done, alreadyExisted: true)
             }
@@ -53,7 +58,7 @@ extension ImageBackups {
             let chain = chain(record.chains[record.chains.count - 1])
             let head = BackupHead(
                 backup: subject, path: chain.path(attempt.manifest), id: record.id, sequence: record.sequence,
-                blockSize: target.environment.blockBytes, blocks: 0, addedBytes: 0, locks: [])
+                blockSize: target.environment.blockBytes, blocks: 0, addedBytes: 0, locks: [], fanOut: fanOut)
             let upload = Upload(chain: chain, attempt: attempt, source: source, base: base?.manifest)
             if isFullOfLeftovers, !hasReclaimed {
                 hasReclaimed = true
@@ -80,14 +85,15 @@ extension ImageBackups {
     /// Chooses the chain for the next backup, and starts a new one if necessary. Returns the updated record and the
     /// base backup, if there is one.
     private func chooseChainAndBase(
-        after record: ImageRecord?, isFull: Bool
+        after record: ImageRecord?, isFull: Bool, fanOut: Int?
     ) async throws -> (ImageRecord, (attempt: Attempt, manifest: Manifest)?) {
         let fresh = target.environment.random().digits
         guard var record else { return (ImageRecord(firstChain: fresh), nil) }
         switch try await state(of: record, needsManifest: !isFull) {
         case .empty: return (record, nil)
         case .open(let attempt, let manifest?)
-        where manifest.head.blockSize == target.environment.blockBytes && isLockedLongEnough(manifest.head):
+        where manifest.head.blockSize == target.environment.blockBytes && isLockedLongEnough(manifest.head)
+            && [nil, fanOut].contains(manifest.head.fanOut):
             return (record, (attempt, manifest))
         case .open, .closed: record.begin(chain: fresh)
         case .foreign:

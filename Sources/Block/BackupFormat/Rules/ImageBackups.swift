@@ -40,7 +40,10 @@ package struct ImageBackups: Sendable {
         // Remove nothing if a copy of the cluster has written to the chain. The next backup starts a new chain.
         if case .foreign = try await state(of: record, needsManifest: false) { return pruned }
         // Expire nothing while a backup is damaged, because retention cannot tell which good backups are still needed.
-        if catalog.damaged.isEmpty {
+        // The newest backup stays in any case, so its pages are checked too.
+        if catalog.damaged.isEmpty, let newest = pruned.newest,
+            try await !target[newest.chain].hasDamagedPage(newest.attempt)
+        {
             for backup in expired(catalog.backups) where backup != catalog.backups.last {
                 precondition(
                     record.chains.contains(backup.chain.id), "\(backup) is in a chain of another image or cluster")

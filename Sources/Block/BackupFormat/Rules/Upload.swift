@@ -2,7 +2,7 @@ import Glibc
 import Tasks
 import Wire
 
-/// One attempt: writes the blocks that differ from the base, then the manifest, then the commit.
+/// One attempt: writes the blocks and pages that differ from the base, then the manifest, then the commit.
 struct Upload: Sendable {
     let chain: Chain
     let attempt: Attempt
@@ -12,37 +12,26 @@ struct Upload: Sendable {
 
     private var target: BackupTarget { chain.target }
 
-    /// The blocks to read.
-    private struct Plan {
-        var indices: [Range<UInt64>] = []
-        /// Below this index, blocks outside `indices` are reused from the base.
-        var unchangedBelow: UInt64 = 0
-        /// The token of the hidden snapshot that the diff is based on.
-        var baseToken: String?
-
-        /// Ranges of bytes must be added in order.
-        mutating func add(_ bytes: Range<UInt64>, blockSize: UInt64) {
-            guard !bytes.isEmpty else { return }
-            let range = bytes.lowerBound / blockSize..<(bytes.upperBound + blockSize - 1) / blockSize
-            if let last = indices.last, last.upperBound >= range.lowerBound {
-                indices[indices.count - 1] = last.lowerBound..<max(last.upperBound, range.upperBound)
-            } else {
-                indices.append(range)
-            }
-        }
-    }
-
-    /// Returns the complete head; nil if another attempt has committed first.
+    /// Returns the complete head; nil if another attempt has committed first, or if the chain has ended.
     func run(
         _ head: BackupHead, _ progress: (UInt64, UInt64) -> Void, _ sent: (Int) -> Void
     ) async throws -> BackupHead? {
         checkInvariants(of: head)
-        var manifest = Manifest(head: head, blocks: [])
+        var manifest = Manifest(head: head, entries: [])
+        let began = target.environment.now()
+        let plan = try await UploadPlan(for: head, after: base?.head, from: source)
+        guard let (former, pages) = try await readBase(for: plan, head) else {
+            // The base is damaged, or was removed. In the second case, the number is already taken.
+            _ = try await chain.tryCommit(Commit(attempt: attempt, isEnd: true))
+            return nil
+        }
         do {
-            let began = target.environment.now()
-            let plan = try await makePlan(head)
-            try await writeBlocks(plan, into: &manifest, progress, sent)
-            checkReferences(of: manifest)
+            let entries = try await source.withBase(head.fanOut == nil ? nil : plan.baseToken) { earlier in
+                try await writeBlocks(plan, over: former, from: earlier, &manifest.head, progress, sent)
+            }
+            checkReferences(of: entries, former)
+            manifest.entries = try await chain.writePages(
+                entries, TableLayout(head), by: attempt, former: pages, sent: sent)
             manifest.head.locks = locks(of: manifest, began: began)
             let bytes = try manifest.encode(target.codec, label: chain.label(attempt.manifest))
             try await chain.store.write(bytes, as: chain.path(attempt.manifest))
@@ -85,58 +74,66 @@ struct Upload: Sendable {
         precondition(base == nil || base?.head.blockSize == head.blockSize, "\(head.path) changes the block size")
     }
 
-    /// Asserts the rule that makes garbage collection safe: each block is new, or comes from the base.
-    private func checkReferences(of manifest: Manifest) {
-        for block in manifest.blocks where block.attempt != attempt {
-            precondition(base?.block(at: block.index) == block, "the base of \(attempt) does not have \(block.name)")
+    /// Asserts the rule that makes garbage collection safe: each object is new, or comes from the base.
+    private func checkReferences(of entries: [TableEntry], _ former: [TableEntry]) {
+        var rest = former[...]
+        for entry in entries where entry.objects.contains(where: { $0.attempt != attempt }) {
+            rest = rest.drop { $0.level != entry.level || $0.index != entry.index }
+            let known = rest.first?.objects.map(\.attempt) ?? []
+            precondition(
+                entry.objects.allSatisfy { $0.attempt == attempt || known.contains($0.attempt) },
+                "the base of \(attempt) does not have \(entry)")
         }
     }
 
-    private func makePlan(_ head: BackupHead) async throws -> Plan {
-        let (size, blockSize) = (head.image.size, UInt64(head.blockSize))
-        var plan = Plan()
-        if let base, let token = base.head.token, head.token != nil {
-            // A resize changes the length of the block in which the smaller size ends, so that block does not count as
-            // unchanged.
-            let common = base.head.image.size == size ? size : min(size, base.head.image.size) / blockSize * blockSize
-            if try await source.rangesChanged(since: token, below: common, { plan.add($0, blockSize: blockSize) }) {
-                (plan.baseToken, plan.unchangedBelow) = (token, (common + blockSize - 1) / blockSize)
+    /// The base's table, with the pages expanded that may change, and those pages. Nil if one of them cannot be read.
+    private func readBase(for plan: UploadPlan, _ head: BackupHead) async throws -> ([TableEntry], [PageEntry])? {
+        guard let base else { return ([], []) }
+        let (layout, depth) = (TableLayout(base.head), TableLayout(head).depth)
+        var expanded: [PageEntry] = []
+        do {
+            let entries = try await chain.expand(base) { page in
+                let blocks = layout.blocks(of: .page(page))
+                let isKept = page.level <= depth && min(blocks.upperBound, layout.blockCount) <= plan.unchangedBelow
+                if isKept, !plan.overlaps(blocks) { return false }
+                expanded.append(page)
+                return true
             }
-        }
-        precondition(
-            plan.unchangedBelow <= head.blockCount, "\(plan.unchangedBelow) of \(head.blockCount) blocks are reused")
-        let rest = plan.unchangedBelow * blockSize
-        if rest < size { try await source.rangesWithData(from: rest) { plan.add($0, blockSize: blockSize) } }
-        return plan
+            return (entries, expanded)
+        } catch let error as BackupError where error.kind == .damaged { return nil }
     }
 
+    /// Returns the new table, without the pages that change.
     private func writeBlocks(
-        _ plan: Plan, into manifest: inout Manifest, _ progress: (UInt64, UInt64) -> Void, _ sent: (Int) -> Void
-    ) async throws {
-        let head = manifest.head
-        let total = plan.indices.reduce(0) { $0 + $1.upperBound - $1.lowerBound }
-        var unchanged = (base?.blocks ?? []).prefix { $0.index < plan.unchangedBelow }
-        var done: UInt64 = 0
-        manifest.blocks.reserveCapacity(min(BackupLimits.blocks, unchanged.count + Int(min(total, 1 << 16))))
-        try await plan.indices.joined().pipeline(width: target.environment.width) { index in
-            try await writeBlock(index, head.range(ofBlock: index))
+        _ plan: UploadPlan, over former: [TableEntry], from earlier: (any BackupSource)?, _ head: inout BackupHead,
+        _ progress: (UInt64, UInt64) -> Void,
+        _ sent: (Int) -> Void
+    ) async throws -> [TableEntry] {
+        let (layout, total) = (TableLayout(head), plan.count)
+        var unchanged = former.prefix { layout.blocks(of: $0).lowerBound < plan.unchangedBelow }
+        var (entries, done) = ([TableEntry](), 0 as UInt64)
+        try await plan.indices.joined().pipeline(width: target.environment.width) { [head] index in
+            try await writeBlock(
+                index, over: former.block(at: index, layout), from: plan.isMostlyUnchanged(index) ? earlier : nil, head)
         } take: { index, written in
-            while let block = unchanged.first, block.index <= index {
-                if block.index < index { manifest.blocks.append(block) }
+            while let entry = unchanged.first, case let blocks = layout.blocks(of: entry), blocks.lowerBound <= index {
+                precondition(entry.level == 0 || !blocks.contains(index), "\(entry) hides block \(index)")
+                if blocks.lowerBound < index { entries.append(entry) }
                 unchanged = unchanged.dropFirst()
             }
             if let (block, bytes) = written {
-                manifest.blocks.append(block)
-                manifest.head.addedBytes += UInt64(bytes)
+                entries.append(.block(block))
+                head.addedBytes += UInt64(bytes)
                 sent(bytes)
             }
-            try Self.checkBlockLimit(for: manifest.blocks.count)
+            try Self.checkBlockLimit(for: entries.count)
             done += 1
             progress(done, total)
         }
         precondition(done == total, "\(done) of \(total) planned blocks were processed")
-        manifest.blocks += unchanged
-        try Self.checkBlockLimit(for: manifest.blocks.count)
+        entries += unchanged
+        try Self.checkBlockLimit(for: entries.blockCount)
+        return entries
     }
 
     private static func checkBlockLimit(for blocks: Int) throws {
@@ -146,21 +143,40 @@ struct Upload: Sendable {
     }
 
     /// Returns the block's entry and the bytes that were sent; nil for zeros.
-    private func writeBlock(_ index: UInt64, _ range: Range<UInt64>) async throws -> (BlockEntry, Int)? {
-        guard let content = try await source.read(range) else { return nil }
+    private func writeBlock(
+        _ index: UInt64, over former: BlockEntry?, from earlier: (any BackupSource)?, _ head: BackupHead
+    ) async throws -> (BlockEntry, Int)? {
+        guard var content = try await source.read(head.range(ofBlock: index)) else { return nil }
         try await target.rateLimit.admit(content.count)
         guard !content.isAllZero else { return nil }
-        let block = BlockEntry(index: index, attempt: attempt, digest: target.codec.digest(content))
-        if let former = base?.block(at: index), former.digest == block.digest { return (former, 0) }
-        let stored = target.codec.pack(content, label: chain.label(block.name))
-        try await chain.store.write(stored, as: chain.path(block.name))
-        return (block, stored.count)
+        var block = BlockEntry(index: index, attempt: attempt, digest: target.codec.digest(content))
+        if let former, former.digest == block.digest { return (former, 0) }
+        if let former, let earlier, let patches = try await patches(turning: former, of: earlier, into: content, head) {
+            (block.attempt, block.patches) = (former.attempt, patches)
+            let ranges = patches[patches.count - 1].pieces.ranges(blockSize: head.blockSize, length: content.count)
+            content = .encoding { [content] writer in for range in ranges { writer.writeRaw(content[range]) } }
+        }
+        return (block, try await chain.write(content, as: attempt.blockPath(index)))
+    }
+
+    /// The block's patches, the last of which is new; nil if the whole block must be stored.
+    ///
+    /// The contents are compared, and the diff is not trusted. Lost objects change an image without a write, and a patch
+    /// that misses a change would make the block unreadable.
+    private func patches(
+        turning former: BlockEntry, of earlier: any BackupSource, into content: Bytes, _ head: BackupHead
+    ) async throws -> [BlockPatch]? {
+        guard let old = try await earlier.read(head.range(ofBlock: former.index)) else { return nil }
+        try await target.rateLimit.admit(old.count)
+        guard target.codec.digest(old) == former.digest else { return nil }
+        let changed = BlockPieces(differing: old, content, blockSize: head.blockSize)
+        return former.patches(adding: changed, by: attempt, blockSize: head.blockSize)
     }
 
     private func locks(of manifest: Manifest, began: UInt64) -> [BackupHead.Lock] {
         guard let retention = target.protection.retentionSeconds else { return [] }
-        let numbers = Set(manifest.blocks.lazy.map(\.attempt.number))
-        return (base?.head.locks ?? []).filter { numbers.contains($0.number) }
+        let oldest = manifest.entries.lazy.map(\.oldest).min() ?? attempt.number
+        return (base?.head.locks ?? []).filter { $0.number >= oldest }
             + [.init(number: attempt.number, until: began + retention)]
     }
 
@@ -176,13 +192,13 @@ struct Upload: Sendable {
     }
 }
 
-extension Manifest {
-    fileprivate func block(at index: UInt64) -> BlockEntry? {
-        var range = blocks.indices
+extension [TableEntry] {
+    fileprivate func block(at index: UInt64, _ layout: TableLayout) -> BlockEntry? {
+        var range = indices
         while !range.isEmpty {
-            let middle = (range.lowerBound + range.upperBound) / 2
-            if blocks[middle].index == index { return blocks[middle] }
-            range = blocks[middle].index < index ? middle + 1..<range.upperBound : range.lowerBound..<middle
+            let middle = (range.lowerBound + range.upperBound) / 2, blocks = layout.blocks(of: self[middle])
+            if blocks.contains(index) { return self[middle].block }
+            range = blocks.lowerBound < index ? middle + 1..<range.upperBound : range.lowerBound..<middle
         }
         return nil
     }

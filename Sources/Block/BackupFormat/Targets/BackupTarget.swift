@@ -10,6 +10,7 @@ package final class BackupTarget: Sendable {
         package var random: @Sendable () -> UInt64 = { UInt64.random(in: 0...UInt64.max) }
         package var width = BackupLimits.width
         package var blockBytes = BackupLimits.blockBytes
+        package var fanOut = BackupLimits.fanOut
 
         package init() {}
     }
