@@ -17,10 +17,10 @@ def measure(controller: Driver, count: int) -> dict[str, float]:
     """The milliseconds for each volume, by call."""
     times: dict[str, float] = {}
 
-    def call(method: str, **fields: Any) -> Any:
+    def call(method: str, row: str = "", **fields: Any) -> Any:
         start = time.monotonic()
         reply = controller.call(method, **fields)
-        times[method] = times.get(method, 0) + (time.monotonic() - start) * 1000 / count
+        times[row or method] = times.get(row or method, 0) + (time.monotonic() - start) * 1000 / count
         return reply
 
     replies = [call("CreateVolume", name=f"pvc-{n}", volume_capabilities=[capability()]) for n in range(count)]
@@ -30,7 +30,15 @@ def measure(controller: Driver, count: int) -> dict[str, float]:
     for method in ("ControllerUnpublishVolume", "DeleteVolume"):
         for volume in volumes:
             call(method, volume_id=volume)
-    return {**times, "together": sum(times.values())}
+    times["together"] = sum(times.values())
+
+    request: dict[str, Any] = {"volume_capabilities": [capability()], "capacity_range": {"required_bytes": 1 << 30}}
+    source = controller.call("CreateVolume", name="source", **request)["volume"]["volume_id"]
+    request["volume_content_source"] = {"volume": {"volume_id": source}}
+    for reply in [call("CreateVolume", "a clone is created", name=f"clone-{n}", **request) for n in range(count)]:
+        call("DeleteVolume", "a clone is deleted", volume_id=reply["volume"]["volume_id"])
+    controller.call("DeleteVolume", volume_id=source)
+    return times
 
 
 def main() -> None:

@@ -64,7 +64,10 @@ public struct MemoryObjects: Sendable {
         var outputs: [Bytes] = []
         for step in steps {
             if case .listObjects(let after, let prefix, let limit) = step {
-                outputs.append(list(id.pool, group, after: after, prefix: prefix, limit: Int(limit), at: snap))
+                outputs.append(
+                    list(
+                        id.pool, group, after: after, prefix: prefix, limit: Int(limit), at: snap,
+                        changedSince: snap == .none ? context.snaps.last ?? .none : .none))
                 continue
             }
             if case .notify(let payload, _) = step {
@@ -289,11 +292,11 @@ public struct MemoryObjects: Sendable {
 
     private func list(
         _ pool: PoolID, _ group: (seed: UInt32, count: UInt32), after: ObjectID?, prefix: Bytes, limit: Int,
-        at snap: SnapID
+        at snap: SnapID, changedSince: SnapID
     ) -> Bytes {
         let found = Set(objects.keys).union(kept.keys).filter { id in
             id.pool == pool && (content(of: id, at: snap) != nil || (snap == .none && isKept(id)))
-                && Pool.stableModulo(id.hash, group.count) == group.seed
+                && Pool.stableModulo(id.hash, group.count) == group.seed && known[id] ?? .none >= changedSince
                 && id.name.bytes.starts(with: prefix.array) && (after.map { $0 < id } ?? true)
         }.sorted()
         return .encoding { writer in

@@ -142,11 +142,22 @@ public final class MemoryPool: ObjectPool {
     public func list(
         from position: ListingPosition, prefix: Bytes, at snap: SnapID
     ) async throws(RADOSError) -> ObjectListing {
+        try await list(from: position, prefix: prefix, in: SnapshotScope(snap: snap))
+    }
+
+    public func list(
+        from position: ListingPosition, prefix: Bytes, changedSince snaps: SnapContext
+    ) async throws(RADOSError) -> ObjectListing {
+        try await list(from: position, prefix: prefix, in: SnapshotScope(snap: .none, context: snaps))
+    }
+
+    private func list(
+        from position: ListingPosition, prefix: Bytes, in scope: SnapshotScope
+    ) async throws(RADOSError) -> ObjectListing {
         let seed = position.seed(of: groups)
         let step = position.step(seed, of: groups, in: PoolID(1), prefix: prefix, limit: 3)
         let id = ObjectID(pool: PoolID(1), hash: seed, name: ObjectName("group"))
-        let outputs = try await perform(
-            [step], on: id, seed: seed, SnapshotScope(snap: snap))
+        let outputs = try await perform([step], on: id, seed: seed, scope)
         guard let listing = try? ObjectListing(decoding: outputs[0], of: seed, in: PoolID(1), from: position) else {
             throw RADOSError(errno: 5, "a listing that cannot be decoded")
         }

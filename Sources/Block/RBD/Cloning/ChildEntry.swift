@@ -18,7 +18,7 @@ package struct ChildEntry: Sendable {
     package func isNeededByClones() async throws(RBDError) -> Bool {
         guard let header = try await store.header(of: id, Name(id)), !isParent(header.parent) else { return false }
         for snapshot in header.snapshots where isParent(snapshot.parent) {
-            if try await !ImageClones(store).clones(of: id, Name(id), at: snapshot.id).children.isEmpty { return true }
+            if try await ImageClones(store).hasClones(id, at: snapshot.id) { return true }
         }
         return false
     }

@@ -26,9 +26,12 @@ package struct ImageClones: Sendable {
     }
 
     /// Makes a clone of an image that was already looked up, perhaps in the trash. It may be larger than the snapshot.
+    ///
+    /// With a `sibling`, the snapshot may be hidden. The call then throws ENOENT if that clone of it is gone, or if the
+    /// image is in the trash, because the snapshot may have lost data.
     package func clone(
         _ snapshot: ImageSnapshot, of info: ImageInfo, to child: Name, in target: ImageStore, size: ByteCount? = nil,
-        options: ImageOptions?, prepare: (String) async throws(RBDError) -> Void
+        options: ImageOptions?, beside sibling: ImageChild? = nil, prepare: (String) async throws(RBDError) -> Void
     ) async throws(RBDError) -> ImageInfo {
         let parent = ImageParent(
             pool: store.pool.id, namespace: store.pool.namespace, id: info.id, snap: snapshot.id,
@@ -60,7 +63,7 @@ package struct ImageClones: Sendable {
                 try await add(
                     ImageChild(
                         pool: target.pool.id, namespace: target.pool.namespace, id: id, snap: snapshot.id),
-                    to: snapshot, of: info)
+                    to: snapshot, of: info, beside: sibling)
             }
         } catch {
             // The snapshot was removed in the meantime. The name may belong to another image by now.
@@ -70,11 +73,13 @@ package struct ImageClones: Sendable {
     }
 
     /// The current state of a snapshot. Throws ENOENT when it was removed since, or is being removed.
-    private func reloadSnapshot(_ snapshot: ImageSnapshot, of parent: ImageInfo) async throws(RBDError) -> ImageSnapshot
+    private func reloadSnapshot(_ snapshot: ImageSnapshot, of parent: ImageInfo, evenIfHidden: Bool = false)
+        async throws(RBDError) -> ImageSnapshot
     {
         let found = try await store.header(of: parent.id, parent.name)
         if let found { try store.require(.clone, on: ImageInfo(name: parent.name, id: parent.id, header: found)) }
-        guard let now = found?.snapshots.first(where: { $0.id == snapshot.id }), !now.isBeingRemoved, !now.isHidden
+        guard let now = found?.snapshots.first(where: { $0.id == snapshot.id }), !now.isBeingRemoved,
+            evenIfHidden || !now.isHidden
         else {
             throw RBDError(
                 errno: Errno.noEntry,
@@ -85,9 +90,18 @@ package struct ImageClones: Sendable {
     }
 
     /// Adds a child, if its snapshot exists and is not being removed.
-    private func add(_ child: ImageChild, to snapshot: ImageSnapshot, of parent: ImageInfo) async throws(RBDError) {
+    private func add(
+        _ child: ImageChild, to snapshot: ImageSnapshot, of parent: ImageInfo, beside sibling: ImageChild?
+    ) async throws(RBDError) {
+        let guards: [ObjectOperation] =
+            sibling.map {
+                [
+                    .compareOmap(key: ImageNaming.childKey($0), expected: $0.encoded),
+                    .compareOmap(key: ImageNaming.trashed, expected: nil),
+                ]
+            } ?? []
         for _ in 0..<ImageLimits.attempts {
-            let snapshot = try await reloadSnapshot(snapshot, of: parent)
+            let snapshot = try await reloadSnapshot(snapshot, of: parent, evenIfHidden: sibling != nil)
             let steps: [ObjectOperation] = [
                 .assertExists, .compareOmap(key: ImageNaming.removing, expected: nil),
                 .compareOmap(key: ImageNaming.move, expected: nil),
@@ -97,7 +111,10 @@ package struct ImageClones: Sendable {
                     KeyValue(ImageNaming.childrenChanged, ImageNaming.number(store.randomID())),
                 ]),
             ]
-            if try await store.performGuarded(steps, on: ImageNaming.header(parent.id), parent.name) { return }
+            if try await store.performGuarded(guards + steps, on: ImageNaming.header(parent.id), parent.name) { return }
+            guard sibling == nil else {
+                throw RBDError(errno: Errno.noEntry, "the clones of '\(store.displayName(parent.name))' have changed")
+            }
         }
         throw .contended(store.displayName(parent.name))
     }
@@ -109,35 +126,50 @@ package struct ImageClones: Sendable {
         try await clones(of: info.id, info.name, at: snap).children
     }
 
-    /// The clones, and the header value that changes whenever a child is added.
+    /// The clones, and the header value that changes whenever a child is added. With `onlyFirst`, the search ends when
+    /// it has found some, so its cost does not grow with their number.
     func clones(
-        of id: String, _ name: Name, at snap: SnapID?
+        of id: String, _ name: Name, at snap: SnapID?, onlyFirst: Bool = false
     ) async throws(RBDError) -> (children: [ImageChild], mark: Bytes?) {
-        var (listed, mark, after): ([ImageChild], Bytes?, Bytes?) = ([], nil, .empty)
-        while let last = after {
+        var (children, mark, after): ([ImageChild], Bytes?, Bytes?) = ([], nil, .empty)
+        let limit = onlyFirst ? 2 : ImageLimits.listing
+        while let last = after, !onlyFirst || children.isEmpty {
             let steps: [ObjectOperation] = [
                 .getOmap(keys: [ImageNaming.childrenChanged]),
-                .listOmap(after: last, prefix: ImageNaming.children(of: snap), limit: ImageLimits.listing),
+                .listOmap(after: last, prefix: ImageNaming.children(of: snap), limit: limit),
             ]
-            let found: Void? = try await store.queryIfExists(steps, on: ImageNaming.header(id), name, "its clones") {
-                outputs in
+            let listed = try await store.queryIfExists(steps, on: ImageNaming.header(id), name, "its clones") {
+                outputs -> [ImageChild] in
                 guard outputs.count == 2 else { throw WireError("an answer is missing") }
                 let (marks, page) = (
                     try [KeyValue](decoding: outputs[0], atMost: 1), try OmapPage(decoding: outputs[1])
                 )
                 if last.isEmpty { mark = marks.first?.value }
-                for entry in page.entries { listed.append(try ImageChild(decoding: entry.value)) }
                 after = page.continuation
+                return try page.entries.map { try ImageChild(decoding: $0.value) }
             }
-            if found == nil { return ([], nil) }
+            guard let listed else { return ([], nil) }
+            children += try await removeLeftovers(among: listed, of: id, name)
         }
+        return (children, mark)
+    }
+
+    /// Whether a snapshot of an image, or any of them, has a clone.
+    func hasClones(_ id: String, at snap: SnapID?) async throws(RBDError) -> Bool {
+        try await !clones(of: id, Name(id), at: snap, onlyFirst: true).children.isEmpty
+    }
+
+    /// Removes the entries of children that do not exist, and returns the others.
+    private func removeLeftovers(
+        among listed: [ImageChild], of id: String, _ name: Name
+    ) async throws(RBDError) -> [ImageChild] {
         let exists = try await listed.concurrentMap { child throws(RBDError) in try await childExists(child, of: id) }
         let gone = zip(listed, exists).filter { !$0.1 }.map { ImageNaming.childKey($0.0) }
         if !gone.isEmpty {
             _ = try await store.performGuarded(
                 [.assertExists, .removeOmap(keys: gone)], on: ImageNaming.header(id), name)
         }
-        return (zip(listed, exists).filter(\.1).map(\.0), mark)
+        return zip(listed, exists).filter(\.1).map(\.0)
     }
 
     /// False if the child entry is left over from an interrupted command.
@@ -197,7 +229,7 @@ package struct ImageClones: Sendable {
         // Ceph clients hide a snapshot first, so it cannot get new clones.
         let snapshots = header.snapshots.filter { $0.id != snap || !$0.isHidden }
         let remaining = snapshots.map(\.parent) + [header.flattened, snap == .head ? nil : header.parent]
-        guard remaining.allSatisfy({ $0 == nil }), try await clones(of: id, Name(id), at: snap).children.isEmpty
+        guard remaining.allSatisfy({ $0 == nil }), try await !hasClones(id, at: snap)
         else { return }
         try await detachFromParent(parent, id, Name(id))
     }
@@ -210,7 +242,9 @@ package struct ImageClones: Sendable {
         let child = ImageChild(pool: store.pool.id, namespace: store.pool.namespace, id: id, snap: parent.snap)
         _ = try await there.performGuarded(
             [.assertExists, .removeOmap(keys: [ImageNaming.childKey(child)])], on: ImageNaming.header(parent.id), name)
-        do throws(RBDError) { try await ImageSnapshots(there).removeUnusedHiddenSnapshots(parent.id, name) } catch {
+        do throws(RBDError) {
+            try await ImageSnapshots(there).removeUnusedHiddenSnapshots(parent.id, name, only: parent.snap)
+        } catch {
             // Another clone that is detaching at the same moment removes the snapshot.
             guard error.errno == Errno.busy else { throw error }
         }

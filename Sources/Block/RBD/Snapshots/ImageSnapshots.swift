@@ -156,7 +156,7 @@ package struct ImageSnapshots: Sendable {
         var marked = snapshot
         if !snapshot.isBeingRemoved {
             if let rollback = UnfinishedRollback(of: info, in: store) { throw rollback.refusal }
-            let clones = try await ImageClones(store).clones(of: info.id, info.name, at: snapshot.id)
+            let clones = try await ImageClones(store).clones(of: info.id, info.name, at: snapshot.id, onlyFirst: true)
             guard clones.children.isEmpty else {
                 if evenIfCloned { try await hide(snapshot, info) }
                 return
@@ -291,10 +291,12 @@ package struct ImageSnapshots: Sendable {
         try await store.changeHeader(of: info, [change])
     }
 
-    /// Removes the snapshots of an image that were kept for clones that do not exist any more.
-    func removeUnusedHiddenSnapshots(_ id: String, _ name: Name) async throws(RBDError) {
+    /// Removes the snapshots of an image that were kept for clones that do not exist any more, or `only` one.
+    func removeUnusedHiddenSnapshots(_ id: String, _ name: Name, only: SnapID? = nil) async throws(RBDError) {
         guard let info = try await store.info(withID: id, name), !info.header.isBeingRemoved else { return }
-        for snapshot in info.header.snapshots where snapshot.isHidden { try await deleteSnapshot(snapshot, info) }
+        for snapshot in info.header.snapshots where snapshot.isHidden && snapshot.id == only ?? snapshot.id {
+            try await deleteSnapshot(snapshot, info)
+        }
     }
 
     /// Hides a snapshot that clones need. Its name becomes free, and its data stays until the last clone is gone.

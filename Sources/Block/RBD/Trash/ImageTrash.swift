@@ -193,7 +193,9 @@ package struct ImageTrash: Sendable {
                 }
                 // The removal would find this too, but only after it has read the header of every clone.
                 let left = try await store.header(of: id, entry.name)?.snapshots ?? []
-                guard left.allSatisfy({ $0.isHidden || $0.isTemporary }) else { return }
+                guard left.allSatisfy({ $0.isHidden || $0.isTemporary }),
+                    try await !ImageClones(store).hasClones(id, at: nil)
+                else { return }
             }
             try await removeFromTrash(id, isForced: true)
         } catch {

@@ -32,19 +32,29 @@ package struct VolumeImages: Sendable {
     }
 
     /// Creates a clone of a snapshot, whose image may be in the trash.
-    package func create(_ volume: Definition, from snapshot: ImageSnapshot, of parent: ImageInfo, in source: ImageStore)
-        async throws(RBDError)
-    {
+    package func create(
+        _ volume: Definition, from snapshot: ImageSnapshot, of parent: ImageInfo, in source: ImageStore,
+        beside sibling: ImageChild? = nil
+    ) async throws(RBDError) {
         try source.require(.clone, on: parent)
         guard snapshot.size <= volume.size else { throw .contended(source.displayName(parent.name)) }
         let isUnformatted = try await UnformattedMark(source).markedSnapshots(of: parent).contains(snapshot.id)
         _ = try await ImageClones(source).clone(
-            snapshot, of: parent, to: volume.name, in: store, size: volume.size, options: volume.options
+            snapshot, of: parent, to: volume.name, in: store, size: volume.size, options: volume.options,
+            beside: sibling
         ) { id throws(RBDError) in try await prepare(id, volume, isUnformatted: isUnformatted) }
     }
 
     /// Creates a clone of an image as it is now. `removeStaleSnapshots` then hides the snapshot that this takes.
+    /// Clones of an unchanged image share one snapshot.
     package func create(_ volume: Definition, from parent: ImageInfo, in source: ImageStore) async throws(RBDError) {
+        if let shared = try await SharedSnapshot(of: parent, in: source) {
+            do throws(RBDError) {
+                return try await create(volume, from: shared.snapshot, of: parent, in: source, beside: shared.clone)
+            } catch {
+                guard error.errno == Errno.noEntry else { throw error }
+            }
+        }
         try await AtomicSnapshots(source).snapshotAtomically([parent], pausing: true, holding: false) {
             ImageSnapshot.nameOfCopy($0.cookie)
         } finish: { taken throws(RBDError) in
