@@ -14,6 +14,8 @@ final class LocalCopy {
     private(set) var log = PGLog()
     /// The objects whose local version is absent or differs from the version in the log.
     private(set) var missing: MissingSet = [:]
+    /// The changes that have left the log since the PG was clean.
+    private(set) var history = ChangeHistory()
     /// Everything up to here is durable.
     private(set) var committedThrough = Version.zero
     /// Partly received objects, each with the space that its remaining parts may need.
@@ -26,6 +28,7 @@ final class LocalCopy {
     /// Becomes the copy of a member that has nothing.
     func reset(of pg: PGID, cutAt epoch: Epoch) {
         (info, log, missing, committedThrough, arriving) = (PGInfo(group: pg, cutAt: epoch), PGLog(), [:], .zero, [:])
+        history = ChangeHistory()
     }
 
     /// Reads the copy from the store. False when there is none.
@@ -49,6 +52,7 @@ final class LocalCopy {
             let missingItem = try MissingObject(from: &reader)
             missing[missingItem.object] = missingItem
         }
+        for pair in keys(PGKeys.historyStart, PGKeys.historyEnd) { try history.load(pair) }
         return true
     }
 
@@ -113,6 +117,11 @@ final class LocalCopy {
         steps += dropped.map { PGKeys.removal(of: PGKeys.requests($0), in: pg) }
         if let added { steps.append(.setPGKeys(pg, entries: [PGKeys.entry(added)])) }
         return steps
+    }
+
+    /// Adds the entries that are about to be trimmed to the history. Each operation fits into a transaction.
+    func recordHistory(through version: Version) -> [Transaction.Operation] {
+        history.add(log.entries.lazy.prefix { $0.version <= version }).map { .setPGKeys(pg, entries: $0) }
     }
 
     /// Adds dups: requests that are older than the log's tail.
@@ -232,10 +241,15 @@ final class LocalCopy {
 
     /// Records `last_epoch_clean`: every copy was complete in the interval, and on the right OSD. Nil if already
     /// recorded.
-    func markClean(_ interval: Epoch) -> Transaction.Operation? {
+    func markClean(_ interval: Epoch) -> [Transaction.Operation]? {
         guard interval > info.historyLastEpochClean else { return nil }
         info.historyLastEpochClean = interval
-        return infoUpdate
+        return dropHistory() + [infoUpdate]
+    }
+
+    private func dropHistory() -> [Transaction.Operation] {
+        guard !exchange(&history, with: ChangeHistory()).isEmpty else { return [] }
+        return [.removePGKeys(pg, from: PGKeys.historyStart, to: PGKeys.historyEnd)]
     }
 
     // MARK: Removal, splits and merges
@@ -243,12 +257,12 @@ final class LocalCopy {
     /// Makes this an empty copy that is being backfilled, before its objects are removed. So it is never mistaken for a
     /// valid copy.
     func beginRemoval() -> [Transaction.Operation] {
-        let before = info
+        let (before, steps) = (info, dropHistory())
         reset(of: pg, cutAt: before.cutAt)
         info.lastBackfill = .nothing
         info.historyLastEpochStarted = before.historyLastEpochStarted
         info.historyLastEpochClean = before.historyLastEpochClean
-        return [
+        return steps + [
             .removePGKeys(pg, from: PGKeys.logStart, to: PGKeys.snapsStart),
             .removePGKeys(pg, from: PGKeys.trimmedStart, to: PGKeys.trimmedEnd),
             infoUpdate,

@@ -99,6 +99,7 @@ public class PGComponent<Host: PGHost> {
 
     public final var info: PGInfo { context.copy.info }
     public final var log: PGLog { @inline(__always) _read { yield context.copy.log } }
+    final var history: ChangeHistory { context.copy.history }
     /// This copy's missing set.
     public final var missing: MissingSet { context.copy.missing }
     final var lastUpdate: Version { context.copy.info.lastUpdate }

@@ -15,6 +15,7 @@ import Wire
 /// | `t` + snapshot (8 bytes, big-endian) | the last number of a run of snapshots of which this copy has nothing left |
 /// | `v` | the `ScrubRecord` |
 /// | `x` + encoded object | an `InconsistentObject` |
+/// | `y` + encoded head | its part of the `ChangeHistory`; from level 12 |
 ///
 /// Keys that describe the current state of objects change only in the transaction that changes those objects.
 enum PGKeys {
@@ -31,6 +32,8 @@ enum PGKeys {
     static let scrubEnd = Bytes("w")
     static let inconsistentStart = Bytes("x")
     static let inconsistentEnd = Bytes("y")
+    static let historyStart = Bytes("y")
+    static let historyEnd = Bytes("z")
 
     /// Removes one key.
     static func removal(of key: Bytes, in pg: PGID) -> Transaction.Operation {

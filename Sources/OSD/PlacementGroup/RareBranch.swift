@@ -48,6 +48,8 @@ public enum RareBranch: String, CaseIterable, Sendable {
     case pushedOntoClone
     /// A push sent only the ranges that, according to the log, had changed since the receiver's outdated copy.
     case pushedOntoOutdated
+    /// Backfill knew which blocks of the target's outdated copy had changed.
+    case backfilledOntoOutdated
     /// A receiver could not use the base of a push.
     case baseRefused
     /// A read or the service waited for a lease.

@@ -7,9 +7,11 @@ from harness.backups import Target
 from harness.commands import Command
 from harness.compression import pool_statistics
 from harness.disks import KIB, MIB, assert_same
+from harness.erasure import Pool
 from harness.images import Images, connect
 from harness.processes import wait_until
 from harness.repairs import BLOCK, Disk, check_stores, destroy, wait_until_clean
+from harness.space import bytes_written, scattered_blocks
 from harness.workspace import SEED
 
 OBJECT = 4 * BLOCK
@@ -128,3 +130,41 @@ def test_zeros_of_an_empty_vmdk_are_not_sent(start_pool, workspace):
     # It has 4096 grains.
     assert 0 < requests.of(qemu_img, "convert", "-n", "-O", "raw", "empty.vmdk", uri) < 1000
     images.check_pattern("disk", 0, 200 * MIB)
+
+
+@pytest.mark.long
+def test_osd_that_missed_more_than_the_log_gets_only_the_changes(start_pool):
+    cluster, images = start_pool("replicated", groups=1)
+    disk = Disk.create(images, size=128 * MIB)
+    cluster.stop("osd.2")
+    disk.write_all(scattered_blocks(disk.random, 128 * MIB, 2500))
+    disk.snapshot("meanwhile")
+    cluster.restart("osd.0", kill=True)
+    cluster.restart("osd.1", kill=True)
+    disk.write_all(scattered_blocks(disk.random, 128 * MIB, 2500))
+    cluster.start_again()
+    wait_until("all OSDs are up", lambda: cluster.osds_up() == 3)
+    wait_until_clean(cluster)
+    # The image has six times as much.
+    assert bytes_written(cluster, 2) < 2 * 5000 * BLOCK
+    assert Pool(cluster.nacre, "pool").deep_scrub() == []
+    disk.check()
+
+
+@pytest.mark.long
+def test_osd_and_gateway_return_after_their_epochs_are_dropped(start_pool):
+    cluster, images = start_pool("replicated", groups=4)
+    disk = Disk.create(images)
+    cluster.kill("osd.2")
+    disk.write()
+    cluster.daemons["nbd"].freeze()
+    for number in range(1560):
+        cluster.nacre("osd", "blocklist", "add", f"client.{number % 10 + 1:016x}", 100 + number)
+    cluster.restart("mon.a")
+    assert cluster.nacre.json("osd", "dump")["epoch"] > 1560
+    cluster.daemons["nbd"].resume()
+    cluster.start_again()
+    disk.write()
+    wait_until_clean(cluster)
+    assert Pool(cluster.nacre, "pool").deep_scrub() == []
+    disk.check()

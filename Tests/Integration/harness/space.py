@@ -55,3 +55,9 @@ def table_bytes(cluster: Cluster, osd: int) -> int:
     """The size of RocksDB's tables."""
     with os.scandir(cluster.path / f"osd.{osd}" / "meta") as entries:
         return sum(entry.stat().st_size for entry in entries if entry.name.endswith(".sst"))
+
+
+def bytes_written(cluster: Cluster, osd: int) -> int:
+    """What an OSD has written to its disk since it started."""
+    text = Path(f"/proc/{cluster.daemons[f'osd.{osd}'].child.pid}/io").read_text()
+    return int(text.split("write_bytes:")[1].split()[0])

@@ -64,7 +64,7 @@ extension Script {
         #expect(script.isClean && script.count(.backfillFinished) == 1, script.summary)
         script.expectEqual()
         #expect(script.blocks(on: 2) == script.blocks(on: 0))
-        #expect(script.host(2).receivedBytes / 4096 == 1, "only the block in which the head differs")
+        #expect(script.host(2).receivedBytes < 4096, "only the object that has filled the log")
     }
 
     @Test func backfillReplacesTheDataOfADivergentClone() {

@@ -28,7 +28,7 @@ import Wire
         .splitWhileRecovering, .merged, .mergedOutOfStep, .waitedForLoad, .flatWrite, .baseRefused, .readFromReplica,
         .refusedByReplica, .directWrite, .folded, .foldedPastWrite, .foldCancelled, .shardRefused, .decodedRead,
         .readFromFormerShardHolder, .shardRebuilt, .orphanDropped, .baseStoredAhead, .shardHolderLeftOut,
-        .prunedOutdated, .absentAtReplica, .cloneReadFromReplica,
+        .prunedOutdated, .absentAtReplica, .cloneReadFromReplica, .backfilledOntoOutdated,
     ]
 
     @Test func acknowledgedWritesSurviveCrashesMapsAndLostSessions() {

@@ -1,4 +1,5 @@
 import ObjectStore
+import PlacementGroup
 import Protocol
 import Storage
 import StoreCheck
@@ -45,7 +46,7 @@ struct PGExport {
         var keys: [KeyValue] = []
         while true {
             let from = keys.last.map { Bytes($0.key.array + [0]) } ?? .empty
-            let found = try owner.store.pgKeys(pg, from: from, limit: Self.pgKeys)
+            let found = try owner.store.pgKeys(pg, from: from, to: ChangeHistory.firstKey, limit: Self.pgKeys)
             keys += found
             if found.count < Self.pgKeys { break }
         }

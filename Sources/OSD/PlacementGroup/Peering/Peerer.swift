@@ -481,9 +481,9 @@ final class Peerer<Host: PGHost>: PGComponent<Host>, ChangesStatus, ChangesCopy,
     }
 
     func recordLastEpochClean() {
-        guard let step = copy.markClean(interval) else { return }
+        guard let steps = copy.markClean(interval) else { return }
         status.intervals.forget(before: interval)
-        keeper.commit(Transaction([step]))
+        keeper.commit(Transaction(steps))
     }
 
     /// Handles a stray's notify. The stray is removed once the PG is clean; until then it may have objects that others

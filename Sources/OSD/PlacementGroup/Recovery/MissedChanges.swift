@@ -2,19 +2,11 @@ import Protocol
 import Storage
 import Wire
 
-/// The log's entries for the objects that members lack, by object. They tell which blocks of an outdated copy are
-/// still valid.
+/// The log's entries for the objects that members lack, by object. Together with the `ChangeHistory`, they tell which
+/// blocks of an outdated copy are still valid.
 struct MissedChanges {
-    private struct Change {
-        let kind: LogEntry.Kind
-        let snap: SnapID
-        let version: Version
-        let prior: Version
-        let blocks: BlockSpan?
-    }
-
     /// The changes of all versions of an object, oldest first, under its head.
-    private var changes: [ObjectID: [Change]] = [:]
+    private var changes: [ObjectID: [ObjectChange]] = [:]
     /// The log's tail when reading began, and the last entry that was read.
     private var tail = Version.zero
     private var through = Version.zero
@@ -24,42 +16,44 @@ struct MissedChanges {
     mutating func indexNewEntries(_ log: PGLog, where isWanted: (ObjectID) -> Bool) {
         if log.tail != tail { (changes, tail, through) = ([:], log.tail, log.tail) }
         for entry in log.entries(after: through) where entry.kind != .error && isWanted(entry.object) {
-            changes[entry.object.head, default: []].append(
-                Change(
-                    kind: entry.kind, snap: entry.object.snap, version: entry.version, prior: entry.prior,
-                    blocks: entry.changed))
+            changes[entry.object.head, default: []].append(ObjectChange(entry))
         }
         through = log.head
     }
 
     /// The ranges in which an object's version may differ from the base. The base is an earlier state of that object, or
-    /// of the head that it was cloned from. Nil if the log does not know.
+    /// of the head that it was cloned from. Nil if the changes in between are not all known.
     ///
-    /// - Parameter acrossClones: if false, the result is also nil when another clone was made in between. A pushed
-    /// object should share its blocks with that clone.
-    func changedRanges(of object: ObjectID, at version: Version, since base: PushBase, acrossClones: Bool = false)
-        -> RangeSet<UInt64>?
-    {
-        let later = (changes[object.head] ?? []).filter { $0.version > base.version }
-        // A clone's log entry does not record the head's version, so take it from the head's next entry.
-        guard later.first(where: { $0.snap == base.snap })?.prior == base.version else { return nil }
-        var (ranges, reached) = (RangeSet<UInt64>(), base)
-        for change in later {
+    /// - Parameter mayPass: whether the result may lead past another clone that was made in between. A pushed object
+    /// should share its blocks with that clone instead, if it still exists.
+    func changedRanges(
+        of object: ObjectID, at version: Version, since base: PushBase, after history: ChangeHistory,
+        mayPass: (SnapID) -> Bool
+    ) -> RangeSet<UInt64>? {
+        let earlier = history[object.head], known = max(base.version, earlier.last?.version ?? .zero)
+        let later =
+            earlier.filter { $0.version > base.version } + (changes[object.head] ?? []).filter { $0.version > known }
+        var (blocks, reached) = (BitSet(), base)
+        for (index, change) in later.enumerated() {
             if change.kind == .clone, reached.snap == .head {
-                if change.snap == object.snap {
-                    reached = PushBase(snap: change.snap, version: change.version)
-                } else if !acrossClones {
-                    return nil
+                guard change.snap == object.snap else {
+                    if mayPass(change.snap) { continue } else { return nil }
                 }
+                // A clone's log entry does not record the head's version, so take it from the head's next entry.
+                guard later[index...].first(where: { $0.snap == .head })?.prior == reached.version else { return nil }
+                reached = PushBase(snap: change.snap, version: change.version)
             } else if change.snap == reached.snap {
-                guard change.kind == .modify, change.prior == reached.version, let blocks = change.blocks else {
+                guard change.kind == .modify, change.follows(reached.version), let changed = change.blocks else {
                     return nil
                 }
-                ranges.insert(contentsOf: blocks.bytes)
+                blocks.formUnion(changed)
                 reached.version = change.version
             }
         }
-        return reached == PushBase(snap: object.snap, version: version) ? ranges : nil
+        // A copy that has the right version, and is to be replaced, cannot be trusted.
+        guard reached != base, reached == PushBase(snap: object.snap, version: version) else { return nil }
+        let size = PGLimits.blockSize
+        return RangeSet(blocks.ranges.map { UInt64($0.lowerBound) * size..<UInt64($0.upperBound) * size })
     }
 }
 

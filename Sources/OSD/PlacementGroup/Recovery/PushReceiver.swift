@@ -79,7 +79,8 @@ final class PushReceiver<Host: PGHost>: PGComponent<Host>, ChangesCopy, UsesKeep
         else { return false }
         if source == object { return true }
         // Only an outdated head may be replaced.
-        guard (source.snap == .head) == (missing[source] != nil),
+        let isOutdated = missing[source] != nil || source.snap == .head && !self.info.lastBackfill.covers(source)
+        guard (source.snap == .head) == isOutdated,
             host.omapSize(of: source, limit: SnapLimits.clonedOmap) <= SnapLimits.clonedOmap
         else { return false }
         // The bad blocks of a damaged object may be those that it shares with the base.

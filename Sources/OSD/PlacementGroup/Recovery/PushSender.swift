@@ -28,7 +28,7 @@ private enum PausedWork {
 /// The versions of an object should take no more space on the receiver than on the sender. So they are recovered oldest
 /// first. Each starts as a clone of a base, which is a version that the receiver already has. Only the blocks that
 /// differ are sent. A block is known to be equal if both versions share its location in the sender's store, or if the
-/// log or the version of the data shows no change to it.
+/// log, the history or the version of the data shows no change to it.
 final class PushSender<Host: PGHost>: PGComponent<Host>, UsesPeerer, UsesScheduler, UsesReader, ReadsRecovery,
     UsesRecoverer, ReadsBackfills, UsesBackfiller, ReadsDamage
 {
@@ -91,16 +91,31 @@ final class PushSender<Host: PGHost>: PGComponent<Host>, UsesPeerer, UsesSchedul
     /// outdated head is used only if two members have the current one, or if the member is too full to store the clone
     /// otherwise.
     private func outdatedBase(for object: ObjectID, on osd: OSDID) -> (base: PushBase, changed: [Range<UInt64>])? {
-        let missingItems = osd == me ? missing : members[osd]?.missing ?? [:]
-        guard let outdated = missingItems.outdatedCopy(of: object),
-            outdated.object == object || recoverer.copyCount(of: object.head) >= 2
+        guard let base = outdatedCopy(of: object, on: osd),
+            base.snap == object.snap || recoverer.copyCount(of: object.head) >= 2
                 || (osd == me ? host.isFull : members[osd]?.isFull == true)
         else { return nil }
-        missedChanges.indexNewEntries(log) { recovery.missing.contains($0) || recovery.missing.contains($0.head) }
-        let base = PushBase(snap: outdated.object.snap, version: outdated.have)
-        return missedChanges.changedRanges(of: object, at: neededVersion(object), since: base).map {
-            (base, Array($0.ranges))
+        let isBackfilling = members.contains { !$0.isComplete }
+        missedChanges.indexNewEntries(log) {
+            isBackfilling || recovery.missing.contains($0) || recovery.missing.contains($0.head)
         }
+        let changed = missedChanges.changedRanges(of: object, at: neededVersion(object), since: base, after: history) {
+            neededVersion(object.at($0)) == .zero
+        }
+        if changed != nil, backfills.isPending(object, on: osd) { host.occurred(.backfilledOntoOutdated) }
+        return changed.map { (base, Array($0.ranges)) }
+    }
+
+    /// The intact earlier state that a member has of an object, or else of its head.
+    private func outdatedCopy(of object: ObjectID, on osd: OSDID) -> PushBase? {
+        if let item = (osd == me ? missing : members[osd]?.missing ?? [:]).outdatedCopy(of: object) {
+            return PushBase(snap: item.object.snap, version: item.have)
+        }
+        guard host.flags.level.supports(.changeHistory), let backfill = backfills.current(of: osd, at: .running) else {
+            return nil
+        }
+        return [object, object.head].map { PushBase(snap: $0.snap, version: backfill.reportedVersions[$0] ?? .zero) }
+            .first { $0.version != .zero }
     }
 
     /// The member's copy of a clone, if it seems to have missed only trims. The member checks that.
@@ -178,6 +193,9 @@ final class PushSender<Host: PGHost>: PGComponent<Host>, UsesPeerer, UsesSchedul
             return readChunk(key, push, range)
         }
         backfiller.forgetReportedVersion(key.object, on: key.target)
+        if push.isFirst, push.plan?.base?.snap == .head {
+            backfiller.forgetReportedVersion(key.object.head, on: key.target)
+        }
         if !push.isLocked {
             push.resize(to: host.size(of: key.object) ?? 0)
             if push.isNearEnd(limit: limit) {

@@ -120,9 +120,10 @@ final class Salvager<Host: PGHost>: PGComponent<Host>, UsesKeeper, UsesPeerer, U
                 !scrubber.damage.needsRepair(copy.object, on: member.osd)
             else { return nil }
             let base = PushBase(snap: copy.object.snap, version: copy.have)
-            return changes.changedRanges(of: object, at: version, since: base, acrossClones: true).map {
-                BlockSource(osd: member.osd, object: copy.object, version: copy.have, stale: $0)
-            }
+            return changes.changedRanges(of: object, at: version, since: base, after: history, mayPass: { _ in true })
+                .map {
+                    BlockSource(osd: member.osd, object: copy.object, version: copy.have, stale: $0)
+                }
         }
     }
 

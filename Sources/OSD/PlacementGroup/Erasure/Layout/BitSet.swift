@@ -32,6 +32,35 @@ package struct BitSet: Hashable, Sendable {
         words[number >> 6] |= 1 << UInt64(number & 63)
     }
 
+    mutating func insert(contentsOf range: Range<Int>) {
+        guard let last = range.last else { return }
+        insert(last)
+        for index in range.lowerBound >> 6...last >> 6 {
+            let (below, above) = (max(0, range.lowerBound - index * 64), max(0, (index + 1) * 64 - range.upperBound))
+            words[index] |= .max << below & .max >> above
+        }
+    }
+
+    mutating func formUnion(_ other: BitSet) {
+        while words.count < other.words.count { words.append(0) }
+        for (index, word) in other.words.enumerated() { words[index] |= word }
+    }
+
+    /// The runs of consecutive members, in ascending order.
+    var ranges: [Range<Int>] {
+        var ranges: [Range<Int>] = []
+        for (index, var word) in words.enumerated() {
+            while word != 0 {
+                let first = word.trailingZeroBitCount, end = first + (~(word >> first)).trailingZeroBitCount
+                let start =
+                    ranges.last?.upperBound == index * 64 + first ? ranges.removeLast().lowerBound : index * 64 + first
+                ranges.append(start..<index * 64 + end)
+                word &= .max << end
+            }
+        }
+        return ranges
+    }
+
     /// True if the number was a member.
     @discardableResult
     package mutating func remove(_ number: Int) -> Bool {
