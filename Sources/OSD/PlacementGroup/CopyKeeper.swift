@@ -28,6 +28,8 @@ final class CopyKeeper<Host: PGHost>: PGComponent<Host>, ChangesCopy, UsesReader
     private(set) var commits: Deque<CommitPurpose> = []
     /// True while this copy is being removed. The phase is then `stray`.
     private(set) var isRemoving = false
+    /// When the current step of the removal began, and the pause that has followed it.
+    private var removalStep: (since: UInt64, pause: UInt32?)?
 
     var isEmptyStray: Bool { phase == .stray && !isRemoving && info.isEmpty && commits.isEmpty }
 
@@ -102,6 +104,11 @@ final class CopyKeeper<Host: PGHost>: PGComponent<Host>, ChangesCopy, UsesReader
     func trimLog(to version: Version) -> [Transaction.Operation] {
         assert(version <= lastUpdate)
         host.occurred(.logTrimmed)
+        if info.historyLastEpochClean < interval, host.flags.level.supports(.changeHistory) {
+            let steps = copy.recordHistory(through: version)
+            // The history need not be complete, so a full store can do without it.
+            for step in steps where !host.isFull { commit(Transaction([step])) }
+        }
         return copy.trimLog(to: version, requestsKept: host.tuning.requestsKept)
     }
 
@@ -207,12 +214,24 @@ final class CopyKeeper<Host: PGHost>: PGComponent<Host>, ChangesCopy, UsesReader
     /// Continues after one removal step has been committed.
     func removalStored() {
         guard isRemoving, phase == .stray else { return endRemoval() }
-        host.requestReservation(.removing, for: slot)
+        let number = nextSerial()
+        if let since = removalStep?.since,
+            host.pause(number, after: .removal, for: slot, took: host.nowMilliseconds - since)
+        {
+            removalStep?.pause = number
+        } else {
+            host.requestReservation(.removing, for: slot)
+        }
+    }
+
+    /// Continues the removal if it waited for this pause. It has kept its reservation, so that other PGs wait too.
+    func endPause(_ number: UInt32) {
+        if removalStep?.pause == number { host.requestReservation(.removing, for: slot) }
     }
 
     /// Ends the removal, because the copy is gone or the OSD needs it again.
     func endRemoval() {
-        isRemoving = false
+        (isRemoving, removalStep) = (false, nil)
         host.releaseReservation(.removing, for: slot)
     }
 
@@ -226,6 +245,7 @@ final class CopyKeeper<Host: PGHost>: PGComponent<Host>, ChangesCopy, UsesReader
             scrubber.reset(to: KnownDamage(of: id))
             commit(Transaction([.removeGroup(id)]))
         } else {
+            removalStep = (host.nowMilliseconds, nil)
             // Clones leave the index together with their data: if the removal is interrupted, the rest may become a
             // valid copy again.
             commit(Transaction(objects.flatMap { snapIndex.removal(of: $0) + [.remove($0)] }), .removal)

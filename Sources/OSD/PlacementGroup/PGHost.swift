@@ -71,6 +71,8 @@ public protocol PGStore: AnyObject {
 
     /// The store's count of a range, with its share of gaps; nil until the store has counted its data.
     func space(in range: ObjectRange) -> SpaceCount?
+    /// Checks that the index of images has the object, and adds it otherwise.
+    func checkIndex(of object: ObjectID)
     func size(of object: ObjectID) -> UInt64?
     /// The parts of a range of an object that hold data, in order; the rest reads as zeros.
     func extents(of object: ObjectID, offset: UInt64, length: UInt64) -> [Range<UInt64>]
@@ -185,7 +187,7 @@ public protocol PGBudget: AnyObject {
     func recovered(bytes: UInt64)
     /// True when background work must pause, so that clients keep their share. The PG's `pauseEnded` is then called
     /// later, with the same number. `took` is how long the last part of the work took, in milliseconds.
-    func pause(_ number: UInt32, after work: SharedWork, for pg: PGSlot, took: UInt64) -> Bool
+    func pause(_ number: UInt32, after work: BackgroundJob, for pg: PGSlot, took: UInt64) -> Bool
 }
 
 extension PGClients {
@@ -203,6 +205,9 @@ extension PGBudget {
 }
 
 extension PGStore {
+    /// For stores without an index.
+    public func checkIndex(of object: ObjectID) {}
+
     /// Objects of the range after `after`, in storage order, at most `limit`.
     public func objects(in range: ObjectRange, after: ObjectID?, limit: Int) -> [ObjectID] {
         objects(matching: ObjectQuery(range, prefix: .empty, after: after, limit: limit)).objects
@@ -263,6 +268,3 @@ public enum ReservationKind: UInt8, CaseIterable, Hashable, Sendable {
     /// The reservation for one step in removing a local copy. Each step needs a new request.
     case removing
 }
-
-/// Background work that competes with clients. Each kind gets a share of the time.
-public enum SharedWork: Sendable { case recovery, scrub }

@@ -25,6 +25,23 @@ extension PlacementGroup {
         return result
     }
 
+    /// The work that is due for a job in this PG, in the job's unit.
+    package func backlog(of job: BackgroundJob) -> UInt64 {
+        switch job {
+        case .recovery where recovery.isWorking:
+            let objects = counter.reported.objects
+            return members.filter { !$0.isComplete }.reduce(
+                UInt64(max(0, recovery.missing.count - recovery.unfound.count))
+            ) {
+                $0 + estimatedMissing(of: $1, objects: objects)
+            }
+        case .scrub where isActivated: return scrubber.backlog(of: counter.reported.objects)
+        case .trimming: return trimmer.snapsToTrim.count
+        case .removal where keeper.isRemoving: return UInt64(max(1, host.space(in: range)?.objects ?? 0))
+        default: return 0
+        }
+    }
+
     /// The members that lack objects according to their logs. Only the primary knows them.
     package var recoveringMembers: [OSDID] {
         members.filter { ($0.osd == me ? missing : $0.missing).count > 0 }.map(\.osd)

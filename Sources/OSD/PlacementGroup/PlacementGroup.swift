@@ -479,7 +479,10 @@ public final class PlacementGroup<Host: PGHost>: PGComponent<Host>, ChangesStatu
     public func pauseEnded(_ number: UInt32) {
         isChecked = false
         if let erasure, erasure.pauseEnded(number) { return }
-        scrubber.endPause(number) ? scrubMayResume() : sender.endPause(number)
+        if scrubber.endPause(number) { return scrubMayResume() }
+        sender.endPause(number)
+        trimmer.endPause(number)
+        keeper.endPause(number)
     }
 
     // MARK: Invariants

@@ -69,7 +69,8 @@ final class Disk {
     var options = StoreOptions()
     var random = SeededGenerator(seed: 1)
 
-    init() throws {
+    init(hasNewestFormat: Bool = false) throws {
+        options.hasNewestFormat = hasNewestFormat
         options.journalSize = 1 << 20
         options.deferredSize = 1 << 20
         options.capacity = ByteCount(32 << 20)

@@ -50,23 +50,23 @@ import Wire
         #expect(try !osd.has(large))
     }
 
-    /// While clients are busy, removal advances only on ticks.
     @Test func clientsHavePriorityOverRemoval() throws {
-        var history = try History(pools: [deleted])
+        var history = try History(pools: [deleted, other])
         history.start()
         let osd = try LoneOSD(Disk())
         osd.apply(history)
         #expect(osd.write(Self.objects, to: deleted))
+        // A write that takes a whole tick leaves no spare time.
         osd.tick()
+        osd.send(0, to: other, under: history.newest, from: LoneOSD.clients[0])
+        osd.tick()
+        osd.settle()
 
         history.next { $0.pools[deleted.id] = nil }
         osd.apply(history)
-        #expect(try osd.objects(of: deleted) == Self.objects)
-        osd.tick()
-        osd.settle()
         #expect(try osd.objects(of: deleted) == Self.objects - PGLimits.removals)
-        let isGone = osd.passes { (try? osd.has(deleted)) == false }
-        #expect(isGone)
+        for _ in 0..<1000 { osd.millisecond() }
+        #expect(try !osd.has(deleted))
     }
 
     @Test func newPoolWithSameNameIsKept() throws {

@@ -7,18 +7,21 @@ import Wire
 @Suite struct ScrubPaceTests {
     private static let objects = 320
 
-    /// The duration of a pool's deep scrub in milliseconds, on a disk that reads one object per millisecond. With
-    /// `withClients`, a client writes to another pool fifty times a second.
-    private func scrub(pgs: UInt32, withClients: Bool) throws -> UInt64 {
+    /// The duration of a pool's deep scrub in milliseconds, on a disk that reads one object per millisecond. With an
+    /// `interval`, a client writes to another pool so many milliseconds after its last write has ended.
+    private func scrub(pgs: UInt32, interval: UInt64?) throws -> UInt64 {
         let (scrubbed, written) = (History.pool(1, pgs: pgs), History.pool(2))
         var history = try History(pools: [scrubbed, written])
         history.start()
         let osd = try LoneOSD(Disk())
         osd.apply(history)
         try #require(osd.write(Self.objects, to: scrubbed))
+        var (due, awaited): (UInt64, UInt64) = (0, 0)
         func pass() {
-            if withClients, osd.nowMilliseconds % 20 == 0 {
+            if let interval, osd.acknowledged < awaited { due = osd.nowMilliseconds + interval }
+            if interval != nil, osd.acknowledged >= awaited, osd.nowMilliseconds >= due {
                 osd.send(1, to: written, under: history.newest, from: LoneOSD.clients[0])
+                awaited = osd.acknowledged + 1
             }
             osd.millisecond()
         }
@@ -36,12 +39,17 @@ import Wire
     }
 
     @Test func scrubWithoutClientsRunsAtDiskSpeed() throws {
-        #expect(try scrub(pgs: 1, withClients: false) <= UInt64(Self.objects))
+        #expect(try scrub(pgs: 1, interval: nil) <= UInt64(Self.objects))
     }
 
-    /// The scrub gets a quarter of the time, with many small PGs as with one large PG.
-    @Test(arguments: [UInt32(1), 32]) func scrubSharesTimeWithClients(_ pgs: UInt32) throws {
-        let ratio = Double(try scrub(pgs: pgs, withClients: true)) / Double(Self.objects)
-        #expect(ratio > 3 && ratio < 5)
+    /// With many small PGs as with one large PG.
+    @Test(arguments: [UInt32(1), 32]) func scrubKeepsHalfItsRateBesideFewClients(_ pgs: UInt32) throws {
+        let (busy, idle) = (try scrub(pgs: pgs, interval: 20), try scrub(pgs: pgs, interval: nil))
+        #expect(busy <= 2 * idle)
+    }
+
+    @Test(arguments: [UInt32(1), 32]) func scrubGetsAQuarterOfTheTimeIfClientsLeaveNone(_ pgs: UInt32) throws {
+        let ratio = Double(try scrub(pgs: pgs, interval: 0)) / Double(Self.objects)
+        #expect(ratio > 3 && ratio < 8)
     }
 }

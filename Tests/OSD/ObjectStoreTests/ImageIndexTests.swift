@@ -131,4 +131,20 @@ import Wire
         try harness.keys.write([writer.finish()], .durable)
         #expect(try harness.findings().count { $0.detail.contains("index of images") } == 1)
     }
+
+    @Test(arguments: ["I", "J"]) func repairRestoresALostEntry(lost: String) throws {
+        var harness = try Harness.packing()
+        let id = object("rbd_data.1.", 0)
+        try harness.commit(written(id, knowing: 1))
+        try harness.verify()
+        #expect(try !harness.store.repairIndex(of: id))
+        var writer = KeyBatchWriter(capacity: 16)
+        writer.removeRange(Bytes(lost), StoreKeys.end(ofPrefix: Bytes(lost)))
+        try harness.keys.write([writer.finish()], .durable)
+        try harness.crash()
+        #expect(try harness.store.repairIndex(of: id))
+        try harness.commit(.touch(object("other", 0)))
+        try harness.crash()
+        try harness.verify()
+    }
 }

@@ -40,10 +40,8 @@ extension Harness {
         #expect(store.load(.recovery(operations), token: 7))
     }
 
-    /// Slows the rewriter to its lowest pace.
-    fileprivate mutating func keepBusy() throws {
-        for _ in 0..<20 { _ = try read(object(1), offset: 4 << 20, length: 4 << 20) }
-    }
+    /// Allows the rewriter one short step, as an OSD does whose clients leave no time.
+    fileprivate func keepBusy() { store.limitRewriting(to: 16) }
 }
 
 /// When units are compressed, and how their space comes back.
@@ -76,7 +74,7 @@ extension Harness {
         var harness = try store(delay: 100)
         try harness.write(1, 20 * unit)
         try harness.settleRewriting()
-        try harness.keepBusy()
+        harness.keepBusy()
         for index in 0..<20 { try harness.write(1, at: index * unit, 14 * 4096) }
         #expect(try harness.store.allocatedBytes(of: [object(1)]) == 20 * unit)
         try harness.verify()
@@ -95,14 +93,6 @@ extension Harness {
         try harness.pass(seconds: 1)
         #expect(try harness.store.allocatedBytes(of: [object(1)]) == 40 * unit)
         try harness.verify()
-    }
-
-    @Test func rewriterYieldsToAFewHundredWrites() throws {
-        var harness = try store(delay: 1)
-        for number in 1...6 { try harness.write(number, 16 * unit) }
-        for _ in 0..<250 { try harness.write(0, 4096) }
-        try harness.pass(seconds: 1)
-        #expect((1...64).contains(harness.store.counters.rewrittenUnits))
     }
 
     @Test(arguments: 0..<4) func unitMayChangeWhileItIsUnpacked(change: Int) throws {
@@ -253,7 +243,7 @@ extension Harness {
         for number in 0..<96 { try harness.commit(.remove(object(2 * number))) }
         harness.workload.isCompressible = false
         for second in 0..<100 where harness.store.counters.emptiedUnits == 0 {
-            try harness.keepBusy()
+            harness.keepBusy()
             try harness.write(200 + second % 2, 20 * unit)
             try harness.pass(seconds: 1)
         }
@@ -275,14 +265,16 @@ extension Harness {
         #expect(harness.saved.plainBytes == 2 * unit)
     }
 
-    @Test func rewriterYieldsToRequests() throws {
+    @Test func rewriterPausesWhenItsAllowanceIsUsed() throws {
         var harness = try store(delay: 1)
-        try harness.write(0, 48 * unit)
-        for _ in 0..<20 { _ = try harness.read(object(0), offset: UInt64(48 * unit), length: 4 << 20) }
+        for number in 0..<3 { try harness.write(number, 16 * unit) }
+        harness.keepBusy()
+        try harness.pass(seconds: 2)
+        #expect((1...16).contains(harness.store.counters.rewrittenUnits) && harness.store.isRewritingPaused)
+        #expect(harness.store.rewriteBacklog >= 16 * unit)
+        harness.store.limitRewriting(to: nil)
         try harness.pass(seconds: 1)
-        #expect(harness.store.counters.rewrittenUnits == 16)
-        try harness.pass(seconds: 1)
-        #expect(harness.store.counters.rewrittenUnits == 48)
+        #expect(harness.store.counters.rewrittenUnits == 48 && harness.store.rewriteBacklog == 0)
     }
 
     @Test func recoveryWritesUnitsCompressed() throws {

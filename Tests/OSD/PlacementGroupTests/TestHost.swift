@@ -117,7 +117,7 @@ final class TestHost: PGHost, ShardHolderHost {
     var areClientsIdle: Bool { cluster.random.chance(50) }
     /// Pauses that have not ended yet.
     var paused: [(number: UInt32, pg: PGSlot)] = []
-    func pause(_ number: UInt32, after work: SharedWork, for pg: PGSlot, took: UInt64) -> Bool {
+    func pause(_ number: UInt32, after work: BackgroundJob, for pg: PGSlot, took: UInt64) -> Bool {
         guard cluster.random.chance(30) else { return false }
         paused.append((number, pg))
         return true

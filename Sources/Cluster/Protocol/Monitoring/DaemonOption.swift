@@ -147,7 +147,8 @@ extension DaemonOption {
     /// How long recovery waits between two parts while clients are active.
     public static let recoveryPause = DaemonOption(
         .osds, "osd_recovery_pause", .number(0...1000), standard: "7",
-        "While clients are busy, recovery pauses after each part for this many times as long as the part took.")
+        "While clients are busy, recovery pauses after each part for this many times as long as the part took. "
+            + "Unless this is set, it pauses less if clients leave time.")
     /// How many PGs are scrubbed at a time.
     public static let scrubs = DaemonOption(
         .osds, "osd_max_scrubs", .number(1...64), standard: "1",

@@ -204,6 +204,8 @@ public struct OSDStatistics: Sendable, WireRecord {
     public var compression: [PoolID: CompressionUsage] = [:]
     /// Nil from OSDs of earlier releases.
     package var space: StoreSpace?
+    /// The jobs that have work to do.
+    package var backlogs: [Backlog] = []
 
     /// The traffic of clients in a pool.
     public struct PoolTraffic: Hashable, Sendable, WireRecord {
@@ -248,7 +250,7 @@ public struct OSDStatistics: Sendable, WireRecord {
     }
 
     public init(fields: inout Fields<Self>) throws(WireError) {
-        let declared = try fields.versioned("OSD statistics", supported: 24) {
+        let declared = try fields.versioned("OSD statistics", supported: 25) {
             SectionVersion(!$0.takesKey ? 6 : !$0.changesKey ? 8 : $0.neededVersion, compatible: 3)
         }
         (takesKey, changesKey) = (declared >= 7, declared >= 9)
@@ -296,6 +298,7 @@ public struct OSDStatistics: Sendable, WireRecord {
             space = try fields.next(\.space)
             try codeCounts(\.details, &fields)
         }
+        if version >= 25 { backlogs = try fields.next(\.backlogs, atMost: BackgroundJob.allCases.count) }
     }
 
     /// Reads or writes one count of each PG, for counts that are newer than the encoding of `PGStatistics`.
@@ -311,6 +314,7 @@ public struct OSDStatistics: Sendable, WireRecord {
 
     /// The lowest version, from 18 on, that has all fields in use.
     private var neededVersion: UInt8 {
+        if !backlogs.isEmpty { return 25 }
         if space != nil || groups.contains(where: { $0.counts.details != nil }) { return 24 }
         if !compression.isEmpty { return 23 }
         if latencies != nil || !recoveringMembers.isEmpty { return 22 }

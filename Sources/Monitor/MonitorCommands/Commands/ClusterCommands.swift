@@ -34,6 +34,7 @@ package enum ClusterCommands {
             RuleCommands.GetOSDMap.self, RuleCommands.GetMap.self, RuleCommands.SetMap.self,
 
             InventoryCommands.Find.self, InventoryCommands.Metadata.self, PerformanceCommands.Show.self,
+            PerformanceCommands.Backlogs.self,
             FlagCommands.SetFlag.self, FlagCommands.UnsetFlag.self, FlagCommands.Pause.self, FlagCommands.Unpause.self,
             NoOutCommands.Add.self, NoOutCommands.Remove.self, NoOutCommands.SetGroup.self,
             NoOutCommands.UnsetGroup.self,

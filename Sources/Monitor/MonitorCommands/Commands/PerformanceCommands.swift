@@ -3,7 +3,7 @@ import Glibc
 import Protocol
 import Wire
 
-/// `osd perf`: how fast each OSD is.
+/// `osd perf` and `osd backlog`: how fast each OSD is, and what it has yet to do.
 enum PerformanceCommands {
     struct Show: ClusterCommand, ReportHandler {
         static let entry = CommandEntry(
@@ -21,6 +21,19 @@ enum PerformanceCommands {
                         applyLatencyNs: UInt64(latency) * 1_000_000))
             }
             return PerformanceReport(osdstats: .init(osdPerfInfos: infos))
+        }
+    }
+
+    struct Backlogs: ClusterCommand, ReportHandler {
+        static let entry = CommandEntry(
+            "osd backlog", "Show the background work that each OSD has left, and when it will end.",
+            discussion: "The end follows from the last five minutes. A job that is late gets more of the OSD's time.")
+
+        func reply(_ view: ClusterView) -> BacklogReport {
+            BacklogReport(
+                backlogs: view.watch.reports.sorted { $0.key < $1.key }.flatMap { osd, report in
+                    report.statistics.backlogs.map { BacklogReport.Row($0, of: osd) }
+                })
         }
     }
 

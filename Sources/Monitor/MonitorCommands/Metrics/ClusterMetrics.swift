@@ -98,7 +98,7 @@ extension ClusterMetric {
             ("CLIENT_AWAITS_SPACE", .warning), ("CLIENT_REQUESTS_WAIT", .warning), ("CLIENT_REQUESTS_FAIL", .warning),
             ("JOB_FAILING", .warning), ("OSD_NETWORK_FAULT", .warning), ("RECENT_CRASH", .warning),
             ("POOL_NO_REDUNDANCY", .warning), ("OSD_OVERCOMMITTED", .warning), ("OSD_CANNOT_GROW", .warning),
-            ("OSD_WRITES_THROTTLED", .warning),
+            ("OSD_WRITES_THROTTLED", .warning), ("BACKLOG_GROWING", .warning),
             ("DASHBOARD_CERTIFICATE", .warning), ("WEBHOOK_FAILING", .warning),
         ] + ServiceReport.Check.allCases.map { ($0.rawValue, $0.severity) }
 

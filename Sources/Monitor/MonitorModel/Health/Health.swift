@@ -43,6 +43,7 @@ extension ClusterView {
         checkOSDs(add)
         checkDiskFaults(add)
         checkDrives(add)
+        BacklogHealth.check(self, add)
         checkPGCounts(add)
         checkObjectClasses(add)
         checkHistories(add)

@@ -15,6 +15,8 @@ package enum HealthAdvice {
             "PG_BACKFILL_FULL": "data moves only to OSDs that are less than 90 % full: " + space,
             "SPARE_SPACE_LOW": "after such a failure, some data would stay degraded: " + space,
             "PG_NOT_DEEP_SCRUBBED": "widen the hours for scrubs, unset nodeep-scrub, or run `nacre pg deep-scrub PGID`",
+            "BACKLOG_GROWING":
+                "add OSDs, or lower the load or the number of snapshots; `nacre osd backlog` shows all jobs",
             "POOL_FULL": quota, "POOL_NEAR_FULL": quota,
             "OSD_DISK_FAILED":
                 "on its host, run `nacre disk replace OSD NEW-DISK`. To check the disk and try it again first, run "

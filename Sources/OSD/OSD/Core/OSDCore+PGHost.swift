@@ -89,6 +89,7 @@ extension OSDCore: PGHost {
     private func submitToStore(_ body: (ObjectStore<Environment.Device, Environment.Keys>) -> Void) {
         guard !hasStopped else { return }
         pace.recordSubmission(now: environment.nowMilliseconds)
+        background.load.recordSubmission()
         body(environment.store)
         // The commit also reads metadata. If that fails, only a part of the transaction is applied, and every later
         // read sees that state.
@@ -96,21 +97,21 @@ extension OSDCore: PGHost {
     }
 
     public func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for pg: PGSlot) {
-        let token = UInt64(pg.index) << 32 | UInt64(number)
-        environment.store.read(object, offset: offset, length: length, token: token)
+        background.load.recordRead(pg.token(number))
+        environment.store.read(object, offset: offset, length: length, token: pg.token(number))
     }
 
     public func verify(
         _ object: ObjectID, offset: UInt64, length: Int, after verified: ObjectID, number: UInt32, for pg: PGSlot
     ) {
-        let token = UInt64(pg.index) << 32 | UInt64(number)
-        environment.store.verify(object, offset: offset, length: length, after: verified, token: token)
+        environment.store.verify(object, offset: offset, length: length, after: verified, token: pg.token(number))
     }
 
     public func space(in range: ObjectRange) -> SpaceCount? { environment.store.space(in: range) }
 
     public func load(_ need: StoreNeed, number: UInt32, for pg: PGSlot) -> Bool {
-        let isLoaded = environment.store.load(need, token: UInt64(pg.index) << 32 | UInt64(number))
+        let isLoaded = environment.store.load(need, token: pg.token(number))
+        if !isLoaded { background.load.recordRead(pg.token(number)) }
         if let reason = environment.store.stopReason { stop(after: reason) }
         return isLoaded
     }
@@ -176,4 +177,10 @@ extension OSDCore: PGHost {
             try environment.store.pgKeys(pg, from: from, to: to, limit: limit)
         } ?? []
     }
+}
+
+extension PGSlot {
+    /// The store's token for a read or a load.
+    @inline(__always)
+    fileprivate func token(_ number: UInt32) -> UInt64 { UInt64(index) << 32 | UInt64(number) }
 }

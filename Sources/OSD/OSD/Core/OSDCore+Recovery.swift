@@ -17,15 +17,8 @@ struct RecoveryReservations {
     private var starved: [PGSlot] = []
     /// The limits on concurrent work.
     var settings = OSDSettings()
-    /// Client operations since the last tick.
-    var clientOperations = 0
-    private(set) var isBusy = false
-
-    /// Call this once a second.
-    mutating func tick() {
-        isBusy = clientOperations >= OSDLimits.busyOperationsPerSecond
-        clientOperations = 0
-    }
+    /// See `ClientLoad.isBusy`.
+    var isBusy = false
 
     private subscript(kind: ReservationKind) -> ReservationQueue {
         get { sides[Int(kind.rawValue)] }
@@ -122,39 +115,27 @@ extension OSDCore {
 
     public var areClientsIdle: Bool { !reservations.isBusy }
 
-    /// Pauses background work under client load. The pause is proportional to `took`, so the work gets a fixed share of
-    /// the time.
-    public func pause(_ number: UInt32, after work: SharedWork, for pg: PGSlot, took: UInt64) -> Bool {
-        let times =
-            switch work {
-            case .recovery: reservations.settings.recoveryPauseFactor
-            case .scrub: OSDLimits.scrubPauseFactor
-            }
-        guard reservations.isBusy, times > 0 else { return false }
-        let pause = min(max(took, 1) * times, OSDLimits.maxPauseMilliseconds)
-        environment.endPause(number, for: pg, afterMilliseconds: pause)
-        return true
+    public func pause(_ number: UInt32, after job: BackgroundJob, for pg: PGSlot, took: UInt64) -> Bool {
+        let pause = background.pause(after: job, milliseconds: took, reservations.settings)
+        if pause > 0 { environment.endPause(number, for: pg, afterMilliseconds: pause) }
+        return pause > 0
     }
 
     /// Resumes the work whose pause has ended.
-    public func pauseEnded(_ number: UInt32, for pg: PGSlot) {
-        hosted[pg]?.pauseEnded(number)
-    }
+    public func pauseEnded(_ number: UInt32, for pg: PGSlot) { if pg != .scheduler { hosted[pg]?.pauseEnded(number) } }
 
     public func occurred(_ branch: RareBranch) { environment.occurred(branch) }
 
     /// At the end of a turn of the event loop, resumes the PGs that get a reservation.
     func grantReservations() {
         guard isServing else { return }
-        // Removals are not urgent: if clients are busy, they continue with the next tick.
-        for kind in ReservationKind.allCases where !reservations.isIdle && (kind != .removing || !reservations.isBusy) {
-            grantReservations(of: kind)
+        for kind in ReservationKind.allCases where !reservations.isIdle {
+            for slot in reservations.grantWaiting(kind) { hosted[slot]?.reservationGranted(kind) }
         }
         for slot in reservations.takePGsToRetry() { hosted[slot]?.recoveryMayResume() }
-        runScrubSteps()
-    }
-
-    func grantReservations(of kind: ReservationKind) {
-        for slot in reservations.grantWaiting(kind) { hosted[slot]?.reservationGranted(kind) }
+        if !scrubSteps.isEmpty { runScrubSteps(all: !reservations.isBusy) }
+        if let pause = background.paceRewriter(of: environment.store, now: environment.nowMicroseconds) {
+            environment.endPause(0, for: .scheduler, afterMilliseconds: pause)
+        }
     }
 }

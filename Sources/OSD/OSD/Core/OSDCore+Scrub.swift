@@ -1,14 +1,29 @@
+import ObjectStore
 import PlacementGroup
 import Protocol
+import Storage
 import Wire
 
 /// The PGs that have a step of background work to run, such as a scrub. This work runs in short steps, so that no turn
 /// of the event loop takes long.
 struct ScrubSteps {
     /// PGs that continue in the next turn, because writes may wait for them.
-    var urgent: [PGSlot] = []
+    private var urgent: [PGSlot] = []
     /// PGs that nothing waits for. If clients are busy, they continue at the next tick.
-    var deferrable: [PGSlot] = []
+    private var deferrable: [PGSlot] = []
+
+    var isEmpty: Bool { urgent.isEmpty && deferrable.isEmpty }
+
+    mutating func add(_ pg: PGSlot, isUrgent: Bool) {
+        if isUrgent, !urgent.contains(pg) { urgent.append(pg) }
+        if !isUrgent, !deferrable.contains(pg) { deferrable.append(pg) }
+    }
+
+    /// The urgent steps, or all.
+    mutating func take(all: Bool) -> [PGSlot] {
+        let first = exchange(&urgent, with: [])
+        return all ? first + exchange(&deferrable, with: []).filter { !first.contains($0) } : first
+    }
 }
 
 /// Scrubs, alongside the OSD's other work.
@@ -19,23 +34,18 @@ extension OSDCore {
     }
 
     public func requestScrubStep(for pg: PGSlot, isUrgent: Bool) {
-        if isUrgent {
-            if !scrubSteps.urgent.contains(pg) { scrubSteps.urgent.append(pg) }
-        } else if !scrubSteps.deferrable.contains(pg) {
-            scrubSteps.deferrable.append(pg)
-        }
+        scrubSteps.add(pg, isUrgent: isUrgent)
         if isUrgent || !reservations.isBusy { environment.requestTurn() }
     }
 
     /// Called at the end of a turn, and with every tick.
-    func runScrubSteps(isTick: Bool = false) {
-        guard !scrubSteps.urgent.isEmpty || !scrubSteps.deferrable.isEmpty else { return }
-        var slots = scrubSteps.urgent
-        scrubSteps.urgent.removeAll()
-        if isTick || !reservations.isBusy {
-            slots += scrubSteps.deferrable.filter { !slots.contains($0) }
-            scrubSteps.deferrable.removeAll()
+    func runScrubSteps(all: Bool) { for slot in scrubSteps.take(all: all) { hosted[slot]?.scrubMayResume() } }
+
+    public func checkIndex(of object: ObjectID) {
+        guard readOrStop({ () throws(StoreError) in try environment.store.repairIndex(of: object) }) == true else {
+            return
         }
-        for slot in slots { hosted[slot]?.scrubMayResume() }
+        repairs += 1
+        environment.warn("\(id): its index lacked \(object), which is repaired: make a full backup of that image")
     }
 }

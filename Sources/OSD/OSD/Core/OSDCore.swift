@@ -75,6 +75,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     /// When the last `alive` message was sent, and for which epoch.
     private var lastUpThruRequest: (at: UInt64, epoch: Epoch)?
     var reservations = RecoveryReservations()
+    var background = BackgroundScheduler()
     var pace = PerformanceTracker()
     var latencies = LatencyReporter()
     var requests = RequestClock()
@@ -257,7 +258,9 @@ public final class OSDCore<Environment: OSDEnvironment> {
             guard isServing, message.interval <= epoch else { return early.hold(.group(message), session) }
             if deliverToShardHolder(message, from: osd) { return }
             guard let pg = hosted[message.group] ?? hostForQuery(message.group, in: message.interval) else { return }
+            if message.isClientWrite { background.load.beginRequest(now: environment.nowMicroseconds) }
             pg.received(message, from: osd)
+            background.load.endRequest()
         case .heartbeat(let heartbeat):
             if heartbeat.probeBytes != nil { return prober.received(heartbeat, on: session, environment) }
             guard let osd = sessions.sender(on: session) else { return }
@@ -292,10 +295,11 @@ public final class OSDCore<Environment: OSDEnvironment> {
             request.epoch >= pg.intervals.current.first
         else { return replyMisdirected(request, session) }
         fence.record(request.id.client, on: session)
+        background.load.beginRequest(now: environment.nowMicroseconds)
+        defer { background.load.endRequest() }
         let start = request.isForReplica ? pg.readAsReplica(request, from: session) : .started
         // The primary counts a read that is refused here.
         if case .refused = start { return }
-        reservations.clientOperations += 1
         if let isWrite = pace.recordRequest(request.steps, in: request.group.pool), case .started = start {
             requests.recordStart(request.id.number, on: session, isWrite: isWrite, environment.nowMicroseconds)
             if milliseconds > 0 { requests.recordArrival(milliseconds * 1000, ago: request.id.number, on: session) }
@@ -315,6 +319,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
             switch completion {
             case .committed(let token):
                 pace.recordCommit(now: environment.nowMilliseconds)
+                background.load.recordCommit()
                 let slot = PGSlot(index: UInt32(token))
                 slot == .shardHolder ? shardHolderCommitted() : hosted[slot]?.committed()
             case .read(let token, let result):
@@ -329,7 +334,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
                     readCompleted(token, .failed(error.description))
                 }
             case .loaded(let token):
-                let (slot, number) = (PGSlot(index: UInt32(token >> 32)), UInt32(truncatingIfNeeded: token))
+                let (slot, number) = takeRead(token)
                 slot == .shardHolder ? shardHolder.loadCompleted(number) : hosted[slot]?.loadCompleted(number)
             case .failed(let error):
                 stop(after: error)
@@ -342,8 +347,14 @@ public final class OSDCore<Environment: OSDEnvironment> {
 
     @inline(__always)
     private func readCompleted(_ token: UInt64, _ outcome: ReadOutcome) {
-        let (slot, number) = (PGSlot(index: UInt32(token >> 32)), UInt32(truncatingIfNeeded: token))
+        let (slot, number) = takeRead(token)
         slot == .shardHolder ? shardHolder.readCompleted(number, outcome) : hosted[slot]?.readCompleted(number, outcome)
+    }
+
+    @inline(__always)
+    private func takeRead(_ token: UInt64) -> (PGSlot, number: UInt32) {
+        background.load.recordCompletion(token)
+        return (PGSlot(index: UInt32(token >> 32)), UInt32(truncatingIfNeeded: token))
     }
 
     /// The turn of the event loop is over: sends the remaining messages.
@@ -362,6 +373,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         environment.store.endOfTurn()
         storeCompleted()
         requests.endOfTurn()
+        background.load.endOfTurn(now: environment.nowMicroseconds)
     }
 
     // MARK: Time
@@ -376,10 +388,8 @@ public final class OSDCore<Environment: OSDEnvironment> {
         if let map { prober.tick(map, environment) }
         closeTimedOutSessions()
         limitWaitingRequests()
-        if isServing {
-            runScrubSteps(isTick: true)
-            grantReservations(of: .removing)
-        }
+        background.load.tick(now: environment.nowMicroseconds)
+        if isServing { runScrubSteps(all: true) }
         for pg in hosted.all {
             pg.leaseTick()
             pg.watchTick()
@@ -396,7 +406,8 @@ public final class OSDCore<Environment: OSDEnvironment> {
         sendUpThruRequest()
         if isServing, now - lastPGTick >= OSDLimits.pgTickMilliseconds {
             lastPGTick = now
-            reservations.tick()
+            background.secondPassed(for: hosted.all, in: environment.store, milliseconds: now, tuning)
+            reservations.isBusy = background.load.isBusy
             acting.isReported = false
             for pg in hosted.all { pg.tick() }
             removeUnneededPGs()
@@ -496,7 +507,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         result.classes = classes.loaded
         result.conversion = environment.store.conversionState
         result.compression = environment.store.compressionUsage
-        result.space = StoreSpace(of: environment.store, map)
+        (result.space, result.backlogs) = (StoreSpace(of: environment.store, map), background.backlogs)
         (result.wallSeconds, result.repairs) = (environment.wallNanoseconds / 1_000_000_000, repairs)
         let slowWrite = reservations.settings.slowWrite
         result.addPerformance(pace, of: hosted.all.filter(\.isPrimary), slowAfter: slowWrite)

@@ -132,11 +132,6 @@ public enum OSDLimits {
     /// Milliseconds after which an unanswered `up_thru` request is resent.
     public static let upThruRetryMilliseconds: UInt64 = 1000
     public static let maxConcurrentPGRemovals = 1
-    /// The longest pause, in milliseconds, before the next recovery chunk or scrub window while clients are busy.
-    public static let maxPauseMilliseconds: UInt64 = 200
-    /// While clients are busy, a scrub pauses this many times as long as a window took: so it gets a quarter of the
-    /// time.
-    public static let scrubPauseFactor: UInt64 = 3
     /// Clients count as busy at this rate.
     public static let busyOperationsPerSecond = 20
     /// The heartbeat delay in milliseconds at which a peer is reported as slow: Ceph's default, a twentieth of its

@@ -13,8 +13,8 @@ struct OSDSettings {
     /// Objects that are recovered at a time while clients are idle, and while they are busy.
     let recoveries: (idle: Int, busy: Int)
     /// While clients are busy, the pause before the next recovery chunk, as a multiple of the time that the last one
-    /// took.
-    let recoveryPauseFactor: UInt64
+    /// took. Nil without a setting.
+    let recoveryPauseFactor: UInt64?
     /// Milliseconds after which a write that some member has not committed counts as slow.
     let slowWrite: UInt64
     /// The scrub interval and the deep scrub interval in seconds; nil if not set.
@@ -33,7 +33,7 @@ struct OSDSettings {
         maxScrubs = Int(settings.number(.scrubs))
         deadHostSeconds = settings.number(.deadHostTimeout)
         recoveries = (Int(settings.number(.recoveries)), Int(settings.number(.recoveriesWithClients)))
-        recoveryPauseFactor = settings.number(.recoveryPause)
+        recoveryPauseFactor = settings.given(.recoveryPause).flatMap { UInt64($0) }
         slowWrite = settings.number(.complaintTime) * 1000
         scrubInterval = settings.given(.scrubInterval).flatMap { UInt64($0) }
         deepScrubInterval = settings.given(.deepScrubInterval).flatMap { UInt64($0) }

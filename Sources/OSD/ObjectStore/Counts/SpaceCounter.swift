@@ -71,12 +71,9 @@ final class SpaceCounter<Device: BlockDevice, Keys: KeyValueStore> {
     /// Sets an attribute of an existing object, or with nil removes it.
     func setAttribute(_ name: Name, of object: CachedObject, to value: Bytes?) throws(StoreError) {
         if name == VersionAttributes.snapshots { object.rememberSequence() }
-        try recount(ledger.covers(object.id) ? object.unitsRecounted(bySetting: name, to: value) : nil, of: object) {
-            if let value {
-                object.record?.set(name, value)
-            } else {
-                object.record?.attributes.removeAll { $0.name == name }
-            }
+        let isRecounted = VersionAttributes.mayInclude(name) && ledger.covers(object.id)
+        try recount(isRecounted ? object.unitsRecounted(bySetting: name, to: value) : nil, of: object) {
+            if let value { object.record?.set(name, value) } else { object.record?.remove(name) }
         }
     }
 
@@ -102,6 +99,11 @@ final class SpaceCounter<Device: BlockDevice, Keys: KeyValueStore> {
     // MARK: The first count
 
     var isCounting: Bool { !ledger.isComplete && allocator.hasFormat8 }
+
+    var uncountedBytes: UInt64 {
+        let counted = UInt64(clamping: ledger.pools.values.reduce(0) { $0 &+ $1.allocated })
+        return isCounting ? max(allocator.space.usage.used, counted) - counted : 0
+    }
 
     func isStepDue(committedLSN: UInt64) -> Bool { !isLoading && lastLSN <= committedLSN }
 

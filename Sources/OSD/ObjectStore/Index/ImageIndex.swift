@@ -39,6 +39,17 @@ struct ImageIndex<Keys: KeyValueStore> {
         for entry in keys(of: object, sequence: object.record?.snapSequence) { writer.put(entry.key, entry.value) }
     }
 
+    /// The keys of an object that the index lacks, or has with another value.
+    func missingKeys(of object: CachedObject) throws(StoreError) -> [KeyValue] {
+        guard ledger.covers(object.id) else { return [] }
+        var missing: [KeyValue] = []
+        for entry in keys(of: object, sequence: object.record?.snapSequence)
+        where try metadata.value(entry.key) != entry.value {
+            missing.append(entry)
+        }
+        return missing
+    }
+
     private func keys(of object: CachedObject, sequence: SnapID?) -> [KeyValue] {
         sequence.flatMap { IndexEntry(object.id, key: object.key, sequence: $0) }?.keys ?? []
     }

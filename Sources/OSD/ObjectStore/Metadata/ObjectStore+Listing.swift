@@ -19,6 +19,14 @@ extension ObjectStore {
         return try metadata.list(query)
     }
 
+    /// Adds an object to the index if its entry is missing or wrong. Returns true in that case.
+    package func repairIndex(of id: ObjectID) throws(StoreError) -> Bool {
+        let missing = try index.missingKeys(of: workingSet.loadObject(id))
+        guard !missing.isEmpty, stopReason == nil else { return false }
+        logKeyChanges { _, writer in for entry in missing { writer.put(entry.key, entry.value) } }
+        return true
+    }
+
     /// The pools of which the store has shards, in order.
     package func poolsWithShards() throws(StoreError) -> [PoolID] {
         try metadata.poolsWithShards()

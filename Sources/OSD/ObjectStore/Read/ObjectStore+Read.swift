@@ -25,7 +25,6 @@ extension ObjectStore {
         // Reads must not wait behind journal preparation, which makes slow disks take ten times as long to answer.
         journal.yieldToRead()
         secondsSinceRead = 0
-        rewriter.recordRead(bytes: read.length)
         startRead(read)
     }
 

@@ -23,6 +23,15 @@ extension ObjectStore {
             || compressionUsage.values.contains { $0.pendingBytes > 0 }
     }
 
+    /// Lets the rewriter, and the first count, do about this much work; see `RewritePace`. Nil removes the limit.
+    package func limitRewriting(to work: Int?) { rewriter.pace.allowance = work }
+
+    /// True once the work of `limitRewriting` is done and committed.
+    package var isRewritingPaused: Bool { rewriter.isPaused && rewriter.lastLSN <= journal.committedLSN }
+
+    /// An estimate of the bytes that are due to be counted, packed or compressed.
+    package var rewriteBacklog: UInt64 { counter.uncountedBytes + rewriter.backlogBytes }
+
     /// The last object in which the rewriter has found damage since the previous call.
     public func takeDamagedObject() -> ObjectID? { rewriter.takeDamagedObject() }
 

@@ -60,6 +60,10 @@ struct RewriteBacklog {
 
     var count: Int { entries.count }
     var readyCount: Int { ready.count }
+    /// An estimate of the pending bytes of the objects that are due.
+    var readyBytes: UInt64 {
+        pendingBytes.values.reduce(0, &+) / UInt64(max(1, count)) * UInt64(min(readyCount, count))
+    }
     var isUnpackingDue: Bool { allowedUnpackJobs > 0 && !oversized.isEmpty }
     var hasColdUnits: Bool { !ready.isEmpty || hasDelayEnded }
     private var hasDelayEnded: Bool { warm.first.map { second - $0.since >= delaySeconds } ?? false }

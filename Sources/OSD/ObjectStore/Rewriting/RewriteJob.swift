@@ -11,9 +11,12 @@ struct Rewrite {
     let empties: Bool
 
     /// What the rewrite counts for the pace.
-    var work: Int {
-        task.goal != nil
-            ? RewriteLimits.workPerGroup : 1 + (group.blocks.nonzeroBitCount - 1) / RewriteLimits.workPerGroup
+    var work: Int { group.work(compressing: task.goal != nil) }
+}
+
+extension RewriteGroup {
+    fileprivate func work(compressing: Bool) -> Int {
+        compressing ? RewriteLimits.workPerGroup : 1 + (blocks.nonzeroBitCount - 1) / RewriteLimits.workPerGroup
     }
 }
 
@@ -113,14 +116,18 @@ final class RewriteJob<Device: BlockDevice, Keys: KeyValueStore> {
     func shareRecords(of objects: [CachedObject]) -> RecordSharer.Step? { sharer?.nextStep(objects) }
 
     /// The next groups to rewrite; nil if the load must complete first. Groups leave the divided units that have at most
-    /// `sparseBlocks` in use.
-    func nextStep(for goal: RewriteGoal, emptying sparseBlocks: Int?, _ load: Load) throws(StoreError) -> [Rewrite]? {
+    /// `sparseBlocks` in use. The step ends with the group that reaches `work`.
+    func nextStep(for goal: RewriteGoal, emptying sparseBlocks: Int?, work: Int, _ load: Load) throws(StoreError)
+        -> [Rewrite]?
+    {
         guard let objects = try loadVersions(load) else { return nil }
         // A version that leaves a shared record also logs its own record.
         let recordBytes = objects.reduce(0) { max($0, $1.record?.hasSlots == true ? $1.recordBytes : 0) }
         maxUsers = maxTransactionBytes / (RewriteLimits.bytesPerRecord + recordBytes)
         var next = cursor
-        let chosen = choose(among: objects, from: &next) { candidate($0, for: goal, emptying: sparseBlocks) }
+        let chosen = choose(among: objects, from: &next, work: unpacks ? .max : work) {
+            candidate($0, for: goal, emptying: sparseBlocks)
+        }
         for candidate in chosen { prefetch(candidate.group, load) }
         guard load.outstanding == 0 else { return nil }
         cursor = next
@@ -135,12 +142,12 @@ final class RewriteJob<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     private func choose(
-        among objects: [CachedObject], from cursor: inout (index: Int, oldest: Int)?,
+        among objects: [CachedObject], from cursor: inout (index: Int, oldest: Int)?, work: Int,
         _ examine: (RewriteGroup) -> Candidate?
     ) -> [Candidate] {
         guard let start = cursor else { return [] }
         var chosen: [Candidate] = []
-        var records = 0, users = 0
+        var records = 0, users = 0, work = work
         for index in start.index..<objects.reduce(start.index, { max($0, $1.unitCount) }) where covers(index) {
             cursor = (index, 0)
             guard records < RewriteLimits.recordsPerStep else { return chosen }
@@ -150,8 +157,9 @@ final class RewriteJob<Device: BlockDevice, Keys: KeyValueStore> {
                 else { continue }
                 cursor = (index, group.oldest)
                 users += group.users.count
-                guard chosen.count < RewriteLimits.groupsPerStep, users <= maxUsers else { return chosen }
+                guard chosen.count < RewriteLimits.groupsPerStep, users <= maxUsers, work > 0 else { return chosen }
                 chosen.append(candidate)
+                work -= group.work(compressing: candidate.goal != nil)
             }
         }
         cursor = nil

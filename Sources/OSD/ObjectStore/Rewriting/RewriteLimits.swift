@@ -25,18 +25,11 @@ enum RewriteLimits {
     /// The most rejected groups that are remembered for an object.
     static let rejections = 2048
 
-    /// The work that a second allows: `workTimesRequests` divided by its requests, but at least `minWorkPerSecond`.
-    /// A step counts as 1, and each of its groups as up to `workPerGroup`. A request counts once for each `bytesPerRequest`.
-    static let workTimesRequests = 256_000
-    static let minWorkPerSecond = 64
+    /// See `RewritePace`.
     static let workPerGroup = 4
-    static let bytesPerRequest = 16 << 10
-    /// A write counts more than a read, because it waits for the rewriter's records on every copy.
-    static let requestsPerWrite = 4
     /// This many unpacking jobs may start in a second. Further units wait for the next second, and share their jobs.
     static let promptUnpackJobs = 32
-    /// In a nearfull store, overwritten blocks must not pile up: the minimum work is higher, and the delay is short.
-    static let minWorkWhenNearfull = 2048
+    /// In a nearfull store, overwritten blocks must not pile up, so the delay is short.
     static let maxDelayWhenNearfull = 2
 
     /// Sparse units are emptied once the gaps have grown by this fraction (1/n) of the compressed blocks, and by at

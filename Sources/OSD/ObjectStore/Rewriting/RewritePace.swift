@@ -1,27 +1,10 @@
-/// Makes the rewriter yield: the more requests the store serves, the less work a second allows.
+/// How much the rewriter may do before the store's owner lets it continue. A step counts as 1, and each of its groups as
+/// up to `RewriteLimits.workPerGroup`.
 struct RewritePace {
-    private(set) var isNearfull = false
-    private var requests = 0
-    private var previousRequests = 0
-    private var work = 0
+    /// Nil without a limit.
+    var allowance: Int?
 
-    var allowsWork: Bool {
-        work < (isNearfull ? RewriteLimits.minWorkWhenNearfull : RewriteLimits.minWorkPerSecond)
-            || work * max(requests, previousRequests) < RewriteLimits.workTimesRequests
-    }
+    var allowsWork: Bool { allowance.map { $0 > 0 } ?? true }
 
-    mutating func recordRequest(bytes: Int) {
-        requests += 1 + min(max(0, bytes), StoreLimits.largestDirectWrite) / RewriteLimits.bytesPerRequest
-    }
-
-    mutating func recordWrite(bytes: Int) {
-        recordRequest(bytes: bytes)
-        requests += RewriteLimits.requestsPerWrite - 1
-    }
-
-    mutating func recordStep(work groups: Int) { work += 1 + groups }
-
-    mutating func secondPassed(isNearfull: Bool) {
-        (previousRequests, requests, work, self.isNearfull) = (requests, 0, 0, isNearfull)
-    }
+    mutating func recordStep(work groups: Int) { allowance? -= 1 + groups }
 }

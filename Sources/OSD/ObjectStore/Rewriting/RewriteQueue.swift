@@ -47,6 +47,16 @@ final class RewriteQueue<Keys: KeyValueStore> {
         backlog.servedCount > servedAtEndOfListing && pools.values.allSatisfy { $0.objects.isEmpty }
     }
 
+    /// The parts of pools, or of their shards, that have yet to be listed. Hashes are spread evenly.
+    var unlistedShares: [(pool: PoolID, share: Double)] {
+        trackedPools.flatMap { pool in
+            zip([pool, pool.shardPool], pools[pool]?.objects ?? []).map { pool, keys in
+                let hash = keys.lowerBound[StoreKeys.nameOffset - 4..<StoreKeys.nameOffset].array
+                return (pool, 1 - hash.reversed().reduce(0) { ($0 + Double($1)) / 256 })
+            }
+        }
+    }
+
     func tracks(_ pool: PoolID) -> Bool { trackedPools.contains(pool) }
     func needsScan(_ pool: PoolID) -> Bool { pools[pool]?.needsScan == true }
 

@@ -32,7 +32,8 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
     private var phase = Phase.idle
     /// The rest of the current step. The users of its groups are pinned.
     private var rewrites = Deque<Rewrite>()
-    private var pace = RewritePace()
+    var pace = RewritePace()
+    private var isNearfull = false
     private var emptying = EmptyingSchedule()
     private var delaySeconds = 0
     private var withoutGain = (steps: 0, seconds: 0)
@@ -88,6 +89,15 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
         withoutGain.steps < RewriteLimits.stepsWithoutGain && withoutGain.seconds < RewriteLimits.secondsWithoutGain
             && canWork && hasWork
     }
+    /// True once the work that the pace has allowed is complete.
+    var isPaused: Bool { !pace.allowsWork && phase == .idle }
+
+    /// An estimate of the bytes that are cold and yet to be examined.
+    var backlogBytes: UInt64 {
+        let unlisted = queue.unlistedShares.reduce(0) { $0 + $1.share * Double(ledger.pools[$1.pool]?.allocated ?? 0) }
+        return queue.backlog.readyBytes + UInt64(max(0, unlisted))
+    }
+
     /// The free units that writes must leave.
     var reservedUnits: Int { isActive ? RewriteLimits.reservedUnits : 0 }
 
@@ -114,7 +124,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
         var limit = blocks == 0 ? .max : blocks / divisor
         if packs {
             let parts =
-                allocator.space.units.usedPartBlocks / (pace.isNearfull ? divisor : RewriteLimits.packedGapDivisor)
+                allocator.space.units.usedPartBlocks / (isNearfull ? divisor : RewriteLimits.packedGapDivisor)
             let used = Int(allocator.space.usage.used) / StoreLimits.blockSize
             limit = min(limit, max(parts, used / RewriteLimits.usedSpaceDivisor))
         }
@@ -164,22 +174,18 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
             queue.listAllObjects()
         }
         queue.secondPassed()
-        pace.secondPassed(isNearfull: allocator.space.fullness > .ok)
-        withoutGain.seconds = hasWork && pace.isNearfull ? withoutGain.seconds + 1 : 0
+        isNearfull = allocator.space.fullness > .ok
+        withoutGain.seconds = hasWork && isNearfull ? withoutGain.seconds + 1 : 0
         updateDelay()
     }
 
     private func updateDelay() {
-        queue.setDelay(seconds: pace.isNearfull ? min(delaySeconds, RewriteLimits.maxDelayWhenNearfull) : delaySeconds)
+        queue.setDelay(seconds: isNearfull ? min(delaySeconds, RewriteLimits.maxDelayWhenNearfull) : delaySeconds)
     }
-
-    @inline(__always)
-    func recordRead(bytes: Int) { pace.recordRequest(bytes: bytes) }
 
     /// Records the units that the current transaction has changed.
     func recordChanges(_ writer: inout KeyBatchWriter) {
         for object in workingSet.changedObjects {
-            pace.recordWrite(bytes: (object.changedUnits.count - 1) * StoreLimits.unitSize)
             if compresses(object.id) {
                 recordCompressibleChange(of: object, &writer)
             } else if packs, object.hasSparseChange || concernsOtherVersions(object.id) {
@@ -305,9 +311,8 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
 
     private func startCompression(of job: RewriteJob<Device, Keys>, _ load: Load) throws(StoreError) {
         let goal = RewriteGoal(policy: policy(of: job.entry.head), packs: packs)
-        guard let step = try job.nextStep(for: goal, emptying: emptying.isActive ? sparseBlocks : nil, load) else {
-            return
-        }
+        let (sparse, work) = (emptying.isActive ? sparseBlocks : nil, pace.allowsWork ? pace.allowance : nil)
+        guard let step = try job.nextStep(for: goal, emptying: sparse, work: work ?? .max, load) else { return }
         if !job.unpacks { pace.recordStep(work: step.reduce(0) { $0 + $1.work }) }
         phase = step.isEmpty ? .idle : .compressing
         guard !step.isEmpty else { return }

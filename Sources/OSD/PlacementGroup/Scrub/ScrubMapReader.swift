@@ -51,6 +51,7 @@ final class ScrubMapReader<Host: PGHost>: PGComponent<Host>, UsesReader, UsesScr
                 return read(object, from: offset, after: verified, for: number)
             case .data(let object, _, _):
                 sharing.restore(of: object)
+                host.checkIndex(of: object)
                 fallthrough
             case .attributes(let object):
                 scrubMaps.add(host.attributes(of: object), size: host.size(of: object) ?? 0, to: number)

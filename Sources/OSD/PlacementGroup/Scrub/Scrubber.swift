@@ -106,6 +106,12 @@ final class Scrubber<Host: PGHost>: PGComponent<Host>, UsesKeeper, UsesCounter, 
             || host.isTimeForScrubs && !host.flags.contains(pass.kind == .shallow ? .noScrub : .noDeepScrub)
     }
 
+    /// How many of the PG's objects a scrub that is due has yet to compare.
+    func backlog(of objects: UInt64) -> UInt64 {
+        guard let pass = scrub.pass, scrub.stage != .idle else { return 0 }
+        return counter.estimatedObjects(after: pass.cursor, of: objects)
+    }
+
     /// The scrub that is due by the schedule. The interval depends on the PG's ID, so that not all PGs are due at once.
     private var dueScrub: Scrub.Kind? {
         guard recoverer.isClean else { return nil }

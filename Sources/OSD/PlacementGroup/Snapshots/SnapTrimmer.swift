@@ -5,7 +5,7 @@ import Wire
 
 /// Removes the clones of deleted snapshots one by one, using the snapshot index. So the cost depends on what was
 /// changed while the snapshot existed. Each trim is an ordinary write, and takes a recovery slot until all members have
-/// committed it.
+/// committed it, and through the pause that follows.
 final class SnapTrimmer<Host: PGHost>: PGComponent<Host>, UsesKeeper, UsesScheduler, UsesReplicator, ReadsRecovery,
     UsesRecoverer, ReadsBackfills, UsesScrubber
 {
@@ -13,7 +13,9 @@ final class SnapTrimmer<Host: PGHost>: PGComponent<Host>, UsesKeeper, UsesSchedu
     /// snapshots are checked again, and nothing is found.
     private(set) var trimmed = SnapIntervals()
     /// Trims in progress, by their versions, and the clones that they change. Each is an uncommitted write.
-    private var inProgress: [Version: ObjectID] = [:]
+    private var inProgress: [Version: (clone: ObjectID, since: UInt64)] = [:]
+    /// The pauses after trims that have not ended.
+    private var pauses: Set<UInt32> = []
 
     /// Sets the trimmed snapshots when the PG is loaded, split or merged.
     func reset(to trimmed: SnapIntervals) { self.trimmed = trimmed }
@@ -33,8 +35,8 @@ final class SnapTrimmer<Host: PGHost>: PGComponent<Host>, UsesKeeper, UsesSchedu
     }
 
     func cancel() {
-        for _ in inProgress { host.endRecovery() }
-        inProgress.removeAll()
+        for _ in 0..<inProgress.count + pauses.count { host.endRecovery() }
+        (inProgress, pauses) = ([:], [])
     }
 
     /// Trims a few more clones, with ordinary writes.
@@ -42,7 +44,9 @@ final class SnapTrimmer<Host: PGHost>: PGComponent<Host>, UsesKeeper, UsesSchedu
         guard let wanted = snapshots?.trimming, !wanted.isEmpty, mayTrimSnapshots, !isPausedForMerge,
             scheduler.requests.early.isEmpty, let snap = nextToTrim()
         else { return }
-        while inProgress.count < SnapLimits.trimsInFlight, replicator.writes.count < PGLimits.writesInFlight {
+        while inProgress.count + pauses.count < SnapLimits.trimsInFlight,
+            replicator.writes.count < PGLimits.writesInFlight
+        {
             // Read more entries than are trimmed at once, so that a clone that is being read does not delay the others.
             let entries = host.pgKeys(
                 id, from: PGKeys.snapIndexKey(snap.rawValue), to: PGKeys.snapIndexKey(snap.rawValue + 1),
@@ -83,7 +87,9 @@ final class SnapTrimmer<Host: PGHost>: PGComponent<Host>, UsesKeeper, UsesSchedu
         return whole >= recoverer.copiesNeeded
     }
 
-    private func mayBegin(_ clone: ObjectID) -> Bool { !inProgress.values.contains(clone) && mayTrim(clone) }
+    private func mayBegin(_ clone: ObjectID) -> Bool {
+        !inProgress.values.contains { $0.clone == clone } && mayTrim(clone)
+    }
 
     /// The oldest deleted snapshot that may still have clones. Older ones are recorded as trimmed, a few per tick:
     /// there may be many after a long recovery, and the OSD answers no requests during this work.
@@ -117,7 +123,17 @@ final class SnapTrimmer<Host: PGHost>: PGComponent<Host>, UsesKeeper, UsesSchedu
 
     /// Handles a trim that all members have committed.
     func trimCompleted(_ version: Version) {
-        guard inProgress.removeValue(forKey: version) != nil else { return }
+        guard let trim = inProgress.removeValue(forKey: version) else { return }
+        let number = nextSerial()
+        pauses.insert(number)
+        if !host.pause(number, after: .trimming, for: slot, took: host.nowMilliseconds - trim.since) {
+            endPause(number)
+        }
+    }
+
+    /// Continues trimming if it waited for this pause.
+    func endPause(_ number: UInt32) {
+        guard pauses.remove(number) != nil else { return }
         host.endRecovery()
         continueTrimming()
     }
@@ -127,7 +143,7 @@ final class SnapTrimmer<Host: PGHost>: PGComponent<Host>, UsesKeeper, UsesSchedu
         assert(phase == .active)
         let head = clone.head
         func order(_ changes: VersionChanges, _ kind: LogEntry.Kind, _ object: ObjectID, prior: Version) {
-            inProgress[nextVersion(after: changes.entries.count)] = clone
+            inProgress[nextVersion(after: changes.entries.count)] = (clone, host.nowMilliseconds)
             replicator.submitInternalWrite(changes, kind, of: object, prior: prior)
         }
         var changes = VersionChanges()

@@ -223,7 +223,11 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     }
     func occurred(_ branch: RareBranch) { cluster.branches[branch, default: 0] += 1 }
     func logNotice(_ text: String) { cluster.trace("\(identity.entity): \(text)") }
-    func warn(_ text: String) { logNotice(text) }
+    func warn(_ text: String) {
+        // No fault damages the index, so its repair would hide a bug.
+        if text.contains("its index lacked") { stop(because: text) }
+        logNotice(text)
+    }
 
     // MARK: NetworkProcess
 

@@ -356,7 +356,7 @@ final class ShardScanner<Host: PGHost>: ErasurePart<Host>, UsesCounter, UsesPeer
     }
 
     /// Calls `resume`, after a pause if clients are busy.
-    func pause(after work: SharedWork, since start: UInt64, then resume: @escaping () -> Void) {
+    func pause(after work: BackgroundJob, since start: UInt64, then resume: @escaping () -> Void) {
         let number = nextSerial()
         guard host.pause(number, after: work, for: slot, took: host.nowMilliseconds - start) else { return resume() }
         scan.pauses[number] = resume
