@@ -1,3 +1,4 @@
+import KeyValueStore
 import Storage
 import Wire
 
@@ -51,6 +52,9 @@ final class CachedObject {
     var lastPass: UInt64 = 0
 
     init(id: ObjectID) { (self.id, key) = (id, StoreKeys.object(id)) }
+
+    /// A comparison with nil would copy the record.
+    var exists: Bool { if case .some = record { true } else { false } }
 
     /// The object number. The object must exist.
     var number: UInt64 {
@@ -158,12 +162,13 @@ final class CachedObject {
     }
 
     /// Changes a unit that is loaded.
-    func setUnit(_ index: Int, _ unit: UnitRecord?) {
+    func setUnit(_ index: Int, _ unit: __owned UnitRecord?) {
         precondition(unloaded == 0 || hasLoaded(index), "unit \(index) of \(id) is not loaded")
-        guard position(of: index) != nil || unit != nil else { return }
+        let (position, new) = (position(of: index), UnitCount(unit))
+        if position == nil, case .none = unit { return }
         if packedWeight > 0 || unit?.isPacked == true { recordCorrection(of: unit, at: index) }
-        let old = position(of: index).map { UnitCount(units[$0]) } ?? UnitCount(nil)
-        countChange(from: old, to: UnitCount(unit), at: index)
+        let old = position.map { position in units.withUnsafeBufferPointer { UnitCount($0[position]) } }
+        countChange(from: old ?? UnitCount(nil), to: new, at: index)
         if unit?.isDense == false { hasSparseChange = true }
         put(unit, at: index)
         if changedUnits.last != index { changedUnits.append(index) }
@@ -217,7 +222,8 @@ final class CachedObject {
         correctionChange += (new?.plainCorrection(at: index) ?? 0) - (old?.plainCorrection(at: index) ?? 0)
     }
 
-    private func put(_ unit: UnitRecord?, at index: Int) {
+    @inline(__always)
+    private func put(_ unit: __owned UnitRecord?, at index: Int) {
         packedWeight += unit?.packedWeight ?? 0
         if let position = position(of: index) {
             if packedWeight > 0 { packedWeight -= units[position]?.packedWeight ?? 0 }
@@ -226,5 +232,24 @@ final class CachedObject {
         if index >= positions.count { positions += repeatElement(Self.absent, count: index + 1 - positions.count) }
         positions[index] = UInt16(units.count)
         units.append(unit)
+    }
+
+    /// Adds the keys that the transaction has changed. The records are encoded in place, because a copy is slow.
+    func putChanges(_ writer: inout KeyBatchWriter) {
+        guard let number = record?.number else { return }
+        units.withUnsafeBufferPointer { units in
+            for index in changedUnits {
+                guard let position = position(of: index), case .some = units[position] else {
+                    writer.remove(StoreKeys.unit(number, UInt32(index)))
+                    continue
+                }
+                writer.put {
+                    StoreKeys.writeUnit(number, UInt32(index), into: &$0)
+                } value: {
+                    units[position]?.encode(into: &$0)
+                }
+            }
+        }
+        if recordChanged { writer.put(key: { $0.writeRaw(key) }, value: { record?.encode(into: &$0) }) }
     }
 }

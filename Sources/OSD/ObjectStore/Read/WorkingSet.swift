@@ -207,22 +207,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     func putChangedRecords(_ writer: inout KeyBatchWriter) {
         for object in objects.changed {
             metadata.markChanged(object.id)
-            if let record = object.record {
-                for index in object.changedUnits {
-                    if let unit = object.unit(index) {
-                        writer.put {
-                            StoreKeys.writeUnit(record.number, UInt32(index), into: &$0)
-                        } value: {
-                            unit.encode(into: &$0)
-                        }
-                    } else {
-                        writer.remove(StoreKeys.unit(record.number, UInt32(index)))
-                    }
-                }
-                if object.recordChanged {
-                    writer.put(key: { $0.writeRaw(object.key) }, value: { record.encode(into: &$0) })
-                }
-            }
+            object.putChanges(&writer)
         }
         objects.endChanges()
     }

@@ -54,7 +54,7 @@ extension ObjectStore {
     /// The object, which is created if it does not exist. Its record will be written.
     func findOrCreate(_ id: ObjectID) throws(StoreError) -> CachedObject {
         let object = try workingSet.loadObject(id)
-        if object.record == nil {
+        if !object.exists {
             object.replace(with: ObjectRecord(number: nextObject))
             coalescing.restartJobIfAffected(id)
             nextObject += 1

@@ -325,7 +325,8 @@ final class Replicator<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesSch
 
     /// True when a full member or shard holder would have to store the data that a write adds.
     var hasFullMember: Bool {
-        members.contains { $0.isFull && !getsLogOnly($0) } || erasure?.hasFullShardHolder == true
+        members.indices.contains { members[$0].isFull && !getsLogOnly(members[$0]) }
+            || erasure?.hasFullShardHolder == true
     }
 
     func handleFullness(from osd: OSDID, isFull: Bool) {
