@@ -19,15 +19,15 @@ static const uint64_t
     most_lost = 10 * 1000 * 1000,
     shortest_rest = 50 * 1000 * 1000,
     longest_rest = 2000ull * 1000 * 1000;
-static const uint32_t misses_to_doubt = 16;
+// A wait polls unless so many more waits after the same history were long than short. One in `probe_interval` polls
+// anyway, because a wait that sleeps also takes the time to wake up.
+static const uint8_t misses_to_doubt = 4, most_misses = 7, probe_interval = 16;
 
 int nacre_spinning_is_due(nacre_spinning *self, uint64_t now) {
     if (now < self->asleep_until) return 0;
-    if (self->misses < misses_to_doubt || ++self->skipped == misses_to_doubt) {
-        self->skipped = 0;
-        return 1;
-    }
-    return 0;
+    if (self->misses[self->history] < misses_to_doubt) return 1;
+    self->skipped = (self->skipped + 1) % probe_interval;
+    return self->skipped == 0;
 }
 
 int nacre_spinning_was_away(nacre_spinning *self, uint64_t nanoseconds, uint64_t now) {
@@ -44,12 +44,16 @@ int nacre_spinning_was_away(nacre_spinning *self, uint64_t nanoseconds, uint64_t
     return 0;
 }
 
-void nacre_spinning_ended(nacre_spinning *self, int found) {
-    self->misses = found ? 0 : self->misses + (self->misses < misses_to_doubt);
+void nacre_spinning_ended(nacre_spinning *self, int was_short) {
+    uint8_t *misses = &self->misses[self->history];
+    if (was_short ? *misses > 0 : *misses < most_misses) *misses += was_short ? -1 : 1;
+    self->history = (self->history * 2 + (was_short != 0)) % sizeof self->misses;
 }
 
 static __thread nacre_spinning spinning;
 static __thread uint64_t look_nanoseconds, waits_that_looked, looked_in_vain;
+// When the current wait began, if it has not polled; otherwise 0.
+static __thread uint64_t unpolled_since;
 
 void nacre_look_before_sleeping(uint32_t microseconds) { look_nanoseconds = (uint64_t)microseconds * 1000; }
 
@@ -146,10 +150,11 @@ static int take_direct(struct epoll_event *events, int ready, int limit) {
     return has_read && left > 0 ? begin_with_blank(events, left, limit) : left;
 }
 
-// Polls for events for a while, unless other threads need the processor or polling has found nothing too often.
+// Polls for events for a while, unless other threads need the processor or the wait will probably be long.
 static int look(int descriptor, struct epoll_event *events, int limit) {
     uint64_t start = now(), before = start, end = before + look_nanoseconds;
-    if (!nacre_spinning_is_due(&spinning, before)) return 0;
+    unpolled_since = nacre_spinning_is_due(&spinning, start) ? 0 : start;
+    if (unpolled_since) return 0;
     waits_that_looked++;
     for (;;) {
         int ready = epoll_pwait(descriptor, events, limit, 0, NULL);
@@ -193,6 +198,8 @@ int nacre_epoll_wait(int descriptor, struct epoll_event *events, int limit, int 
                 return 0;
             }
             ready = epoll_pwait(descriptor, events, limit, -1, NULL);
+            if (unpolled_since) nacre_spinning_ended(&spinning, now() - unpolled_since < look_nanoseconds);
+            unpolled_since = 0;
         }
         if (ready < 0) return ready;
         ready = take_direct(events, ready, limit);

@@ -52,19 +52,30 @@ struct SpinningTests {
         #expect(rested != nil)
     }
 
-    /// If no event arrives in time, as with a slow disk, the thread polls only occasionally. One success restores
-    /// polling.
-    @Test func pollingBecomesRareWithoutEvents() {
-        var spinning = nacre_spinning()
-        var looked = 0
-        for n in 0..<1600 as Range<UInt64> where nacre_spinning_is_due(&spinning, n) == 1 {
-            looked += 1
-            nacre_spinning_ended(&spinning, 0)
+    /// The shares of the short and of the long waits that poll, once the thread has seen the pattern for a while.
+    private func pollingShares(of pattern: [Bool], _ spinning: inout nacre_spinning) -> (short: Double, long: Double) {
+        var polled = [true: 0.0, false: 0.0]
+        for round in 0..<1700 {
+            for isShort in pattern {
+                if nacre_spinning_is_due(&spinning, 0) == 1, round >= 100 { polled[isShort]! += 1.0 / 1600 }
+                nacre_spinning_ended(&spinning, isShort ? 1 : 0)
+            }
         }
-        #expect((100...130).contains(looked), "looked \(looked) times of 1600")
-        while nacre_spinning_is_due(&spinning, 2000) == 0 {}
-        nacre_spinning_ended(&spinning, 1)
-        for n in 2001..<2010 as Range<UInt64> { #expect(nacre_spinning_is_due(&spinning, n) == 1) }
+        return (polled[true]!, polled[false]!)
+    }
+
+    /// As with a slow disk that becomes fast again.
+    @Test func pollingIsRareWhileWaitsAreLong() {
+        var spinning = nacre_spinning()
+        #expect((0.05...0.07).contains(pollingShares(of: [false], &spinning).long))
+        #expect(pollingShares(of: [true], &spinning).short > 0.99)
+    }
+
+    /// A gateway waits long for an OSD, and then briefly for its client's next request.
+    @Test func onlyTheShortWaitsOfAPatternPoll() {
+        var spinning = nacre_spinning()
+        let shares = pollingShares(of: [false, true], &spinning)
+        #expect(shares.short > 0.99 && shares.long < 0.07)
     }
 
     /// SwiftNIO's event loops must call the polling wrapper. This test fails if they ever wait in another function.

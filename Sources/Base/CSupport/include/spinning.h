@@ -17,17 +17,20 @@ typedef struct {
     /// an eighth of the time since then.
     uint64_t lost;
     uint64_t lost_as_of;
-    /// How many times in a row polling found nothing, and how many times the thread has skipped polling since then.
-    uint32_t misses;
-    uint32_t skipped;
+    /// Which of the last four waits were short enough for polling, as bits. Requests repeat their pattern of waits.
+    uint8_t history;
+    /// For each history, how many more of the waits that followed it were long than short.
+    uint8_t misses[16];
+    /// How many times the thread has skipped polling since it last polled for a wait that seemed long.
+    uint8_t skipped;
 } nacre_spinning;
 
 /// Whether to poll before sleeping, this time.
 int nacre_spinning_is_due(nacre_spinning *self, uint64_t now);
 /// The thread has yielded the processor, and got it back after `nanoseconds`. Returns whether to continue polling.
 int nacre_spinning_was_away(nacre_spinning *self, uint64_t nanoseconds, uint64_t now);
-/// Polling has ended, with or without an event.
-void nacre_spinning_ended(nacre_spinning *self, int found);
+/// A wait has ended within the time for polling, or has outlasted it.
+void nacre_spinning_ended(nacre_spinning *self, int was_short);
 
 struct epoll_event;
 
