@@ -193,7 +193,7 @@ def measure_absence(run: Run) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(prog="tools/bench background")
     parser.add_argument("--only", choices=[*JOBS, "absence"])
-    parser.add_argument("--mib", type=int, default=2048)
+    parser.add_argument("--mib", type=int, default=512)
     args = parser.parse_args()
     exit_on_signals()
     for name in [args.only] if args.only else [*JOBS, "absence"]:

@@ -24,7 +24,8 @@ import Testing
 
     @Test(arguments: BackgroundJob.allCases) func jobGetsTheSpareTime(job: BackgroundJob) {
         #expect(workingShare(job, scheduler(load: 0)) == 1)
-        #expect(abs(workingShare(job, scheduler(load: 0.2)) - 0.8) < 0.01)
+        #expect((0.85...0.95).contains(workingShare(job, scheduler(load: 0.5))))
+        #expect(abs(workingShare(job, scheduler(load: 0.8)) - (job == .rewriting ? 0.125 : 0.59)) < 0.01)
         #expect((0.01...0.26).contains(workingShare(job, scheduler(load: 1))))
     }
 
@@ -48,6 +49,13 @@ import Testing
         load.endOfTurn(now: 900)
         load.tick(now: 1000)
         #expect(load.share == 0.25)
+    }
+
+    @Test func burstIsMeasuredBeforeTheNextTick() {
+        var load = ClientLoad()
+        load.tick(now: 0)
+        for now in 100_000..<100_300 as Range<UInt64> { load.beginRequest(now: now) }
+        #expect(load.share == 1)
     }
 
     /// Follows the backlog of the rewriter for some time.

@@ -41,7 +41,7 @@ package struct BackgroundScheduler {
         guard load.share >= Self.idleLoad else { return 1 }
         let isLate = backlogs.contains { $0.job == job && $0.isLate }
         let least = isSpaceShort && job.freesSpace ? 0.5 : min(0.5, job.leastShare * (isLate ? 4 : 1))
-        return max(least, 1 - load.share)
+        return max(least, job.share(at: load.share))
     }
 
     /// The milliseconds for which a job pauses after a step of so many microseconds.
@@ -119,6 +119,12 @@ package struct BackgroundScheduler {
 }
 
 extension BackgroundJob {
+    /// An OSD handles requests in batches, so it is at work half of the time long before it reaches half of its maximum.
+    /// The rewriter stops sooner than the other jobs, because every write waits for its records.
+    fileprivate func share(at load: Double) -> Double {
+        self == .rewriting ? min(1, (0.85 - load) / 0.4) : 1 - load * load * load * load
+    }
+
     /// The share of the time that the job gets if clients leave none.
     fileprivate var leastShare: Double {
         switch self {

@@ -21,6 +21,9 @@ package struct ClientLoad {
     /// The token of a client's last read or load, until it completes.
     private var awaitedRead: UInt64?
 
+    /// A burst of requests is measured before the next tick.
+    private static let requestsPerSample = 128
+
     package init() {}
 
     /// What the OSD submits to its store until `endRequest` is for a client.
@@ -28,6 +31,7 @@ package struct ClientLoad {
     package mutating func beginRequest(now: @autoclosure () -> UInt64) {
         (isServing, requests) = (true, requests &+ 1)
         if busySince == nil { busySince = now() }
+        if requests % Self.requestsPerSample == 0 { tick(now: now()) }
     }
 
     package mutating func endRequest() { isServing = false }
