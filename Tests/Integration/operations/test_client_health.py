@@ -41,7 +41,7 @@ def repair(host):
 
 @pytest.mark.long
 @pytest.mark.waits
-def test_closed_public_port_is_named_while_machines_hang(hosts):
+def test_closed_public_port_is_named_and_machines_continue(hosts):
     first, _, third = hosts
     start_with_two_networks(hosts)
     first.nacre("rbd", "create", "--size", "16M", "--object-size", "256K", "vm")
@@ -51,10 +51,8 @@ def test_closed_public_port_is_named_while_machines_hang(hosts):
         "OSDs notice it",
         lambda: "osd.2 at 10.77.1.3:6800 (public network)" in details(first.nacre, "OSD_NETWORK_FAULT"),
     )
-    wait_until(
-        "the gateway notices it", lambda: "osd.2 at 10.77.1.3:6800" in details(first.nacre, "CLIENT_REQUESTS_WAIT")
-    )
-    assert "no export" not in writer.output
+    # The OSD hands its PGs to other primaries.
+    assert writer.wait() == 0 and "wrote 16777216/16777216" in writer.output
     repair(third)
     first.wait_until_healthy()
 
@@ -64,11 +62,11 @@ def test_closed_public_port_is_named_while_machines_hang(hosts):
 def test_loss_of_large_packets_and_of_the_cluster_network_is_named(hosts):
     first, _, third = hosts
     start_with_two_networks(hosts)
-    # Peering sends large packets. Their loss would block the heartbeats behind them, and the OSD would be marked down.
     wait_until("peering has ended", lambda: is_on_three_hosts(first.nacre))
     drop(third, "iif eth1 meta length gt 1200")
     found = wait_until("idle OSDs notice it", lambda: details(first.nacre, "OSD_NETWORK_FAULT"))
-    assert "(cluster network) exchanges no large packets" in found
+    # Some heartbeats fill a packet, so the OSD is marked down.
+    assert found.startswith("osd.2") and "MTU" in found and "OSD_DOWN" in first.nacre("health", "detail")
     repair(third)
     first.wait_until_healthy()
     drop(third, "iif eth1")
