@@ -1,12 +1,15 @@
 """The monitor's disk is lost, and an older copy of its maps is restored."""
 
+import contextlib
 import itertools
 import re
 import shutil
+from pathlib import Path
 
 import pytest
 from harness.commands import Command
 from harness.disks import MIB, assert_same, random_bytes
+from harness.processes import wait_until
 
 
 @pytest.fixture
@@ -18,7 +21,17 @@ def back_up_monitor(cluster):
     shutil.copytree(cluster.path / "mon.a", cluster.path / "backup", dirs_exist_ok=True)
 
 
+def has_witnesses(cluster):
+    """For two seconds after a kill, these report the end of their OSDs, and a monitor then makes epochs."""
+    for path in Path("/proc").glob("[0-9]*/cmdline"):
+        with contextlib.suppress(OSError):
+            if f"{cluster.path.resolve()}/osd.".encode() in path.read_bytes():
+                return True
+    return False
+
+
 def restore_monitor(cluster):
+    wait_until("all processes of the OSDs have ended", lambda: not has_witnesses(cluster))
     shutil.rmtree(cluster.path / "mon.a")
     (cluster.path / "backup").rename(cluster.path / "mon.a")
     return cluster.start_monitor()
