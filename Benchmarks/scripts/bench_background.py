@@ -117,6 +117,7 @@ def trimming(run: Run) -> Callable[[], object]:
         run.fill("work/disk")
     run.cluster.rbd("snap", "create", "work/disk@old")
     run.fill("work/disk")
+    wait("the OSDs have reported", lambda: pool_statistics(run.nacre, "work")["stored"] >= 2 * size * MIB)
 
     def work() -> None:
         run.cluster.rbd("snap", "rm", "work/disk@old")
