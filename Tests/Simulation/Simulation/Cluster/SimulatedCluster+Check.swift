@@ -245,6 +245,7 @@ extension SimulatedCluster {
                 problems += copy.problems(removed: pool.snapshots?.removed ?? SnapIntervals()).map {
                     "\(pg) on \(osd): \($0)"
                 }
+                problems += try IndexRule.problems(of: copy, in: range, reader.store).map { "\(pg) on \(osd): \($0)" }
                 first = first ?? copy
             }
             if acting.count != erasure?.copies ?? 3 { problems.append("\(pg) is on \(acting)") }
@@ -342,7 +343,7 @@ struct PGCopy: CustomStringConvertible {
 
 /// Reads a store without an OSD.
 private struct StoreReader {
-    private let store: ObjectStore<SimulatedDevice, SimulatedKeys>
+    let store: ObjectStore<SimulatedDevice, SimulatedKeys>
     private let device: SimulatedDevice
 
     init(_ disk: SimulatedDisk) throws {
