@@ -155,12 +155,17 @@ def measure_job(name: str, run: Run) -> None:
     def tail(figures: Any) -> float:
         return float(figures["clat_ns"]["percentile"]["99.000000"]) / 1e6
 
+    def only_poll() -> None:
+        """The commands that wait for a job delay clients too, so the usual latency includes them."""
+        end = time.monotonic() + 3
+        wait("the time is over", lambda: run.pool.groups() and time.monotonic() > end)
+
     rate = int(run.beside_writes(0, lambda: time.sleep(4))[1]["iops"] / 5)
     rounds = []
     for _ in range(ROUNDS):
         idle = timed(JOBS[name](run))
         work = JOBS[name](run)
-        usual = tail(run.beside_writes(rate, lambda: time.sleep(3))[1])
+        usual = tail(run.beside_writes(rate, only_poll)[1])
         busy, figures = run.beside_writes(rate, work)
         rounds.append((idle, busy, usual, tail(figures)))
     idle, busy, usual, beside = (statistics.median(column) for column in zip(*rounds, strict=True))

@@ -176,12 +176,12 @@ public protocol PGBudget: AnyObject {
     func releaseReservation(_ kind: ReservationKind, for pg: PGSlot)
     /// Schedules a call of the PG's `scrubMayResume`: soon if `isUrgent`, otherwise when client load allows.
     func requestScrubStep(for pg: PGSlot, isUrgent: Bool)
-    /// Takes a slot to recover one more object; `endRecovery` releases it. If this returns false, the PG's
+    /// Takes a slot to recover or trim one more object; `endRecovery` releases it. If this returns false, the PG's
     /// `recoveryMayResume` is called later.
-    func beginRecovery(for pg: PGSlot) -> Bool
+    func beginRecovery(for pg: PGSlot, as job: BackgroundJob) -> Bool
     func endRecovery()
-    /// Takes a fold slot, which `endFold` releases. An urgent fold always gets a slot.
-    func beginFold(isUrgent: Bool) -> Bool
+    /// Takes a fold slot, which `endFold` releases.
+    func beginFold(_ urgency: FoldUrgency) -> Bool
     func endFold()
     /// An object's copy was recovered.
     func recovered(bytes: UInt64)
@@ -200,7 +200,7 @@ extension PGClients {
 extension PGBudget {
     public var rooms: [Set<OSDID>] { [] }
     public var flags: MapFlags { [] }
-    public func beginFold(isUrgent: Bool) -> Bool { true }
+    public func beginFold(_ urgency: FoldUrgency) -> Bool { true }
     public func endFold() {}
 }
 
@@ -244,6 +244,16 @@ public struct PGSlot: Hashable, Sendable {
     public init(index: UInt32) {
         self.index = index
     }
+}
+
+/// Why an object is folded.
+public enum FoldUrgency: Sendable {
+    /// Such folds leave half of the slots to the others.
+    case idle
+    /// Its overlay is large, or space is short.
+    case pressing
+    /// Something waits for the fold, so it always gets a slot.
+    case awaited
 }
 
 /// How a data read ended.

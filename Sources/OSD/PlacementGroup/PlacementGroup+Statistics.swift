@@ -37,6 +37,7 @@ extension PlacementGroup {
             }
         case .scrub where isActivated: return scrubber.backlog(of: counter.reported.objects)
         case .trimming: return trimmer.snapsToTrim.count
+        case .folding: return UInt64(erasure?.foldBacklog ?? 0)
         case .removal where keeper.isRemoving: return UInt64(max(1, host.space(in: range)?.objects ?? 0))
         default: return 0
         }

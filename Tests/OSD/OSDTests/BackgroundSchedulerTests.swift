@@ -32,7 +32,8 @@ import Testing
     @Test func jobsThatFreeSpaceGetHalfWhileSpaceIsShort() {
         var busy = scheduler(load: 1)
         busy.isSpaceShort = true
-        #expect(BackgroundJob.allCases.filter { busy.share(of: $0) == 0.5 } == [.trimming, .removal, .rewriting])
+        #expect(
+            BackgroundJob.allCases.filter { busy.share(of: $0) == 0.5 } == [.trimming, .removal, .rewriting, .folding])
     }
 
     @Test func waitingForAClientsCommitCountsAsLoadAndOtherCommitsDoNot() {

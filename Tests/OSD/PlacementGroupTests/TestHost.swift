@@ -102,7 +102,7 @@ final class TestHost: PGHost, ShardHolderHost {
     func releaseReservation(_ kind: ReservationKind, for pg: PGSlot) {
         reservations.removeAll { $0.kind == kind && $0.pg == pg }
     }
-    func beginRecovery(for pg: PGSlot) -> Bool {
+    func beginRecovery(for pg: PGSlot, as job: BackgroundJob) -> Bool {
         if recoveries >= 3 {
             if !starved.contains(pg) { starved.append(pg) }
             return false
@@ -111,6 +111,14 @@ final class TestHost: PGHost, ShardHolderHost {
         return true
     }
     func endRecovery() { recoveries -= 1 }
+    /// The free slots for folds that nothing waits for.
+    var foldSlots = Int.max
+    func beginFold(_ urgency: FoldUrgency) -> Bool {
+        guard foldSlots > 0 || urgency == .awaited else { return false }
+        foldSlots -= 1
+        return true
+    }
+    func endFold() { foldSlots += 1 }
     func reportSoon() {}
     var recoveredObjects = 0
     func recovered(bytes: UInt64) { recoveredObjects += 1 }

@@ -9,11 +9,13 @@ public enum BackgroundJob: UInt8, CaseIterable, Sendable {
     case removal
     /// Counting, packing and compressing.
     case rewriting
+    /// Encoding the recent writes of idle objects in erasure-coded pools.
+    case folding
 
     /// What the job's backlog counts. A snapshot counts once for each PG.
     package var unit: String {
         switch self {
-        case .recovery, .scrub, .removal: "objects"
+        case .recovery, .scrub, .removal, .folding: "objects"
         case .trimming: "snapshots"
         case .rewriting: "bytes"
         }

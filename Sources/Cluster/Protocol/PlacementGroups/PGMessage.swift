@@ -152,6 +152,8 @@ public struct PGTuning: Hashable, Sendable {
     public var scan = PGLimits.scan
     /// Bytes of data in one part of a push.
     public var part = PGLimits.partSize
+    /// Bytes that a deep scrub reads at a time.
+    public var scrubRead = ScrubLimits.readSize
     /// The number of objects in a scrub window.
     public var scrubObjects = ScrubLimits.objects
     /// The scrub interval and the deep scrub interval, in seconds. Up to half as much is added, depending on the PG's

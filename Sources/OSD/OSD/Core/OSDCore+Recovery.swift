@@ -14,11 +14,13 @@ struct RecoveryReservations {
     /// True when no PG holds or wants a reservation.
     private(set) var isIdle = true
     private var inProgress = 0
-    private var starved: [PGSlot] = []
+    private var starved: [(slot: PGSlot, job: BackgroundJob)] = []
     /// The limits on concurrent work.
     var settings = OSDSettings()
     /// See `ClientLoad.isBusy`.
     var isBusy = false
+    /// See `ClientLoad.share`.
+    var load = 0.0
 
     private subscript(kind: ReservationKind) -> ReservationQueue {
         get { sides[Int(kind.rawValue)] }
@@ -56,9 +58,17 @@ struct RecoveryReservations {
         return result
     }
 
-    mutating func tryBeginRecovery(_ slot: PGSlot) -> Bool {
-        guard inProgress < (isBusy ? settings.recoveries.busy : settings.recoveries.idle) else {
-            if !starved.contains(slot) { starved.append(slot) }
+    /// A trim is small, so only many at a time use the time that clients leave. A setting for busy clients still holds.
+    private func limit(of job: BackgroundJob) -> Int {
+        let (idle, busy) = settings.recoveries
+        guard isBusy else { return idle }
+        guard job == .trimming, !settings.limitsBusyRecoveries else { return busy }
+        return max(min(idle, busy), Int(Double(idle) * (1 - load)))
+    }
+
+    mutating func tryBeginRecovery(_ slot: PGSlot, as job: BackgroundJob) -> Bool {
+        guard inProgress < limit(of: job) else {
+            if !starved.contains(where: { $0 == (slot, job) }) { starved.append((slot, job)) }
             return false
         }
         inProgress += 1
@@ -72,12 +82,12 @@ struct RecoveryReservations {
 
     /// PGs that were refused because of the limit, and may try again.
     mutating func takePGsToRetry() -> [PGSlot] {
-        guard !starved.isEmpty, inProgress < (isBusy ? settings.recoveries.busy : settings.recoveries.idle) else {
-            return []
-        }
-        let result = starved
-        starved.removeAll()
-        return result
+        guard !starved.isEmpty else { return [] }
+        let (recovery, trimming) = (inProgress < limit(of: .recovery), inProgress < limit(of: .trimming))
+        guard recovery || trimming else { return [] }
+        let result = starved.filter { $0.job == .trimming ? trimming : recovery }
+        starved.removeAll { $0.job == .trimming ? trimming : recovery }
+        return result.map(\.slot)
     }
 }
 
@@ -110,7 +120,9 @@ extension OSDCore {
 
     public func requestReservation(_ kind: ReservationKind, for pg: PGSlot) { reservations.request(kind, pg) }
     public func releaseReservation(_ kind: ReservationKind, for pg: PGSlot) { reservations.release(kind, pg) }
-    public func beginRecovery(for pg: PGSlot) -> Bool { reservations.tryBeginRecovery(pg) }
+    public func beginRecovery(for pg: PGSlot, as job: BackgroundJob) -> Bool {
+        reservations.tryBeginRecovery(pg, as: job)
+    }
     public func endRecovery() { reservations.end() }
 
     public var areClientsIdle: Bool { !reservations.isBusy }

@@ -30,8 +30,8 @@ extension OSDCore: ShardHolderHost {
         if let session = sessions.sessionForReplies(to: osd) ?? session(to: osd) { send(.group(message), to: session) }
     }
 
-    public func beginFold(isUrgent: Bool) -> Bool {
-        guard isUrgent || shards.folds < ShardLimits.folds else { return false }
+    public func beginFold(_ urgency: FoldUrgency) -> Bool {
+        guard urgency == .awaited || shards.folds < ShardLimits.folds / (urgency == .idle ? 2 : 1) else { return false }
         shards.folds += 1
         return true
     }

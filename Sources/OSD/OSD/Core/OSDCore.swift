@@ -389,6 +389,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         closeTimedOutSessions()
         limitWaitingRequests()
         background.load.tick(now: environment.nowMicroseconds)
+        reservations.load = background.load.share
         if isServing { runScrubSteps(all: true) }
         for pg in hosted.all {
             pg.leaseTick()

@@ -134,6 +134,8 @@ public enum OSDLimits {
     public static let maxConcurrentPGRemovals = 1
     /// Clients count as busy at this rate.
     public static let busyOperationsPerSecond = 20
+    /// Bytes that a deep scrub reads at a time while clients are busy, because their requests wait behind each read.
+    static let busyScrubRead = 128 << 10
     /// The heartbeat delay in milliseconds at which a peer is reported as slow: Ceph's default, a twentieth of its
     /// grace.
     public static let slowPingMilliseconds: Double = 1000

@@ -12,6 +12,8 @@ struct OSDSettings {
     let deadHostSeconds: UInt64
     /// Objects that are recovered at a time while clients are idle, and while they are busy.
     let recoveries: (idle: Int, busy: Int)
+    /// True if an administrator has set the second number.
+    let limitsBusyRecoveries: Bool
     /// While clients are busy, the pause before the next recovery chunk, as a multiple of the time that the last one
     /// took. Nil without a setting.
     let recoveryPauseFactor: UInt64?
@@ -33,6 +35,7 @@ struct OSDSettings {
         maxScrubs = Int(settings.number(.scrubs))
         deadHostSeconds = settings.number(.deadHostTimeout)
         recoveries = (Int(settings.number(.recoveries)), Int(settings.number(.recoveriesWithClients)))
+        limitsBusyRecoveries = settings.given(.recoveriesWithClients) != nil
         recoveryPauseFactor = settings.given(.recoveryPause).flatMap { UInt64($0) }
         slowWrite = settings.number(.complaintTime) * 1000
         scrubInterval = settings.given(.scrubInterval).flatMap { UInt64($0) }
@@ -72,6 +75,7 @@ extension OSDCore {
         var tuning = environment.tuning
         if let seconds = reservations.settings.scrubInterval { tuning.scrubInterval = seconds }
         if let seconds = reservations.settings.deepScrubInterval { tuning.deepScrubInterval = seconds }
+        if reservations.isBusy { tuning.scrubRead = min(tuning.scrubRead, OSDLimits.busyScrubRead) }
         return tuning
     }
 }

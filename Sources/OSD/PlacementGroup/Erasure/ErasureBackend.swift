@@ -75,7 +75,10 @@ final class ErasureBackend<Host: PGHost>: PGComponent<Host>, UsesScheduler, Uses
     func recoveryMayResume() { parts.scanner.continueShardJobs() }
 
     /// Continues the work that waited for this pause. False if the pause is not the backend's.
-    func pauseEnded(_ number: UInt32) -> Bool { parts.scanner.endPause(number) }
+    func pauseEnded(_ number: UInt32) -> Bool { parts.scanner.endPause(number) || parts.folds.endPause(number) }
+
+    /// How many idle objects are due for a fold.
+    var foldBacklog: Int { parts.folds.backlog }
 
     /// Cancels all shard operations and frees their recovery and fold slots. Their completions are not called.
     func cancel() {

@@ -113,7 +113,8 @@ final class Recoverer<Host: PGHost>: PGComponent<Host>, ChangesMembers, UsesKeep
                 recovery.parkNext()
                 continue
             }
-            guard !isSuspendedByFlags(backfill: !recovery.missing.contains(object)), host.beginRecovery(for: slot)
+            guard !isSuspendedByFlags(backfill: !recovery.missing.contains(object)),
+                host.beginRecovery(for: slot, as: .recovery)
             else { return }
             if object == queued { recovery.dequeue() }
             recover(object, isCounted: true)

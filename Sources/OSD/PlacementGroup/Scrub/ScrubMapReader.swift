@@ -64,13 +64,13 @@ final class ScrubMapReader<Host: PGHost>: PGComponent<Host>, UsesReader, UsesScr
     private func read(_ object: ObjectID, from offset: UInt64, after verified: ObjectID?, for number: UInt32) {
         let read = reader.registerRead(PendingRead(purpose: .scrub(number)))
         let whole = Int((host.size(of: object) ?? 0) / PGLimits.blockSize * PGLimits.blockSize) - Int(offset)
+        let limit = host.tuning.scrubRead
         guard let verified, whole > 0, offset % PGLimits.blockSize == 0 else {
             scrubMaps.beginReading(.data, for: number)
-            return host.read(object, offset: offset, length: ScrubLimits.readSize, number: read, for: slot)
+            return host.read(object, offset: offset, length: limit, number: read, for: slot)
         }
         scrubMaps.beginReading(.checksums, for: number)
-        host.verify(
-            object, offset: offset, length: min(whole, ScrubLimits.readSize), after: verified, number: read, for: slot)
+        host.verify(object, offset: offset, length: min(whole, limit), after: verified, number: read, for: slot)
     }
 
     func readCompleted(_ number: UInt32, _ outcome: ReadOutcome) {

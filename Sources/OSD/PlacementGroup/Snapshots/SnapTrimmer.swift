@@ -52,7 +52,7 @@ final class SnapTrimmer<Host: PGHost>: PGComponent<Host>, UsesKeeper, UsesSchedu
                 id, from: PGKeys.snapIndexKey(snap.rawValue), to: PGKeys.snapIndexKey(snap.rawValue + 1),
                 limit: SnapLimits.trimsInFlight * 8)
             guard let clone = entries.lazy.map({ self.snapIndex.decode($0.key).clone }).first(where: mayBegin),
-                host.beginRecovery(for: slot)
+                host.beginRecovery(for: slot, as: .trimming)
             else { return }
             trimClone(clone, snap)
         }

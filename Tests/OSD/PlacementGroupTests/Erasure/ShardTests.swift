@@ -27,6 +27,22 @@ import Wire
         }
     }
 
+    @Test func idleObjectsAreFoldedOneAfterAnotherWithoutWaitingForTicks() {
+        let script = Script.erasureCoded(), objects = script.objects.prefix(2)
+        for object in objects {
+            for letters in ["abcd", "x"] {
+                script.send(script.request([.write(offset: 0, data: Bytes(blocks: letters))], on: object))
+                script.drain()
+            }
+        }
+        script.host(0).foldSlots = 0
+        script.idle()
+        #expect(script.count(.folded) == 0 && script.primary.backlog(of: .folding) == 2)
+        script.host(0).foldSlots = 1
+        script.tick()
+        #expect(script.count(.folded) == 2 && script.host(0).foldSlots == 1)
+    }
+
     @Test(arguments: ["_layout", "_layout.1"] as [Name]) func clientsCannotReachTheLayout(name: Name) {
         let script = Script.erasureCoded(with: "abcd"), plain = script.objects[1]
         script.write("plain", on: plain)

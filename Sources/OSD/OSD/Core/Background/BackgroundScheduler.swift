@@ -130,12 +130,12 @@ extension BackgroundJob {
         switch self {
         case .scrub, .trimming: 1 / 4
         case .recovery: 1 / 8
-        case .removal: 1 / 16
+        case .removal, .folding: 1 / 16
         case .rewriting: 1 / 64
         }
     }
 
-    fileprivate var freesSpace: Bool { self == .trimming || self == .removal || self == .rewriting }
+    fileprivate var freesSpace: Bool { self != .recovery && self != .scrub }
 
     /// In milliseconds. The jobs of PGs keep their reservations meanwhile.
     fileprivate var longestPause: UInt64 { self == .rewriting ? 1000 : 200 }

@@ -13,6 +13,12 @@ import Wire
 final class FoldScheduler<Host: PGHost>: ErasurePart<Host>, UsesScheduler, UsesReader, UsesReplicator {
     private var folds = Folds()
     private var spaceWait = SpaceWait()
+    /// The idle versions to consider before the next tick, the next one last.
+    private var due: [ObjectID] = []
+    /// The pauses after folds of idle objects. Each keeps the slot of its fold.
+    private var pauses: Set<UInt32> = []
+    /// How many idle versions were due at the last tick.
+    private(set) var backlog = 0
 
     var count: Int { folds.count }
 
@@ -25,8 +31,8 @@ final class FoldScheduler<Host: PGHost>: ErasurePart<Host>, UsesScheduler, UsesR
     func cancelFold(of version: ObjectID) { folds.cancel(version) }
 
     func cancel() {
-        for _ in 0..<folds.count { host.endFold() }
-        (folds, spaceWait) = (Folds(), SpaceWait())
+        for _ in 0..<folds.count + pauses.count { host.endFold() }
+        (folds, spaceWait, due, pauses, backlog) = (Folds(), SpaceWait(), [], [], 0)
     }
 
     // MARK: Scheduling
@@ -67,17 +73,34 @@ final class FoldScheduler<Host: PGHost>: ErasurePart<Host>, UsesScheduler, UsesR
     }
 
     func tick() {
+        (due, backlog) = ([], 0)
         guard phase == .active, parts.client.hasEnoughShardHolders else { return }
         for head in folds.overflowing.sorted() { startFoldIfWorthwhile(head, on: .overflow) }
+        // Avoid folds while a shard holder is down, because it would have to rebuild each new base later.
+        guard !shardHolders.contains(.none) || isSpaceShort else { return }
+        let all = folds.dueCandidates(now: host.nowMilliseconds, host.tuning.erasure, isSpaceShort: isSpaceShort)
+        (due, backlog) = (all.prefix(Int(PGLimits.scan)).reversed(), all.count)
         foldIdleObjects()
     }
 
+    private var isSpaceShort: Bool { !host.acceptsBackfill || replicator.hasFullMember }
+
     private func foldIdleObjects() {
-        let isSpaceShort = !host.acceptsBackfill || replicator.hasFullMember
-        // Avoid folds while a shard holder is down, because it would have to rebuild each new base later.
-        guard !shardHolders.contains(.none) || isSpaceShort else { return }
-        let due = folds.dueCandidates(now: host.nowMilliseconds, host.tuning.erasure, isSpaceShort: isSpaceShort)
-        for (version, trigger) in due.prefix(Int(PGLimits.scan)) { startFoldIfWorthwhile(version, on: trigger) }
+        while phase == .active, let version = due.popLast() {
+            let (now, tuning) = (host.nowMilliseconds, host.tuning.erasure)
+            guard let trigger = folds.trigger(of: version, now: now, tuning, isSpaceShort: isSpaceShort) else {
+                continue
+            }
+            guard startFoldIfWorthwhile(version, on: trigger) else { return due.append(version) }
+        }
+    }
+
+    /// Folds the next idle object. False if the pause is not that after a fold.
+    func endPause(_ number: UInt32) -> Bool {
+        guard pauses.remove(number) != nil else { return false }
+        host.endFold()
+        foldIdleObjects()
+        return true
     }
 
     /// Called when the object is unlocked. Commits its fold if the new base is stored, or starts a fold if the overlay
@@ -93,10 +116,11 @@ final class FoldScheduler<Host: PGHost>: ErasurePart<Host>, UsesScheduler, UsesR
     // MARK: Steps
 
     /// Begins a fold if that is possible and worthwhile. A fold with a completion ignores the OSD's limit on concurrent
-    /// folds. The completion gets true if something was folded.
+    /// folds. The completion gets true if something was folded. Returns false if the OSD has no slot for the fold.
+    @discardableResult
     func startFoldIfWorthwhile(
         _ version: ObjectID, on trigger: EncodingPolicy.Trigger, then completion: ((Bool) -> Void)? = nil
-    ) {
+    ) -> Bool {
         let head = version.head
         guard folds[head] == nil else {
             if let completion {
@@ -104,31 +128,37 @@ final class FoldScheduler<Host: PGHost>: ErasurePart<Host>, UsesScheduler, UsesR
                     startFoldIfWorthwhile(version, on: trigger, then: completion)
                 }
             }
-            return
+            return true
         }
         guard parts.client.hasEnoughShardHolders, replicator.canWriteInternally(version),
             !scheduler.requests.isHeld(head),
             !parts.baseSalvager.hasBadBase(version)
         else {
-            return completion?(false) ?? ()
+            completion?(false)
+            return true
         }
         let resume = PendingRead.Purpose.resume { [unowned self] in
             startFoldIfWorthwhile(version, on: trigger, then: completion)
         }
-        guard reader.ensureLoaded(.record(version), for: resume) else { return }
+        guard reader.ensureLoaded(.record(version), for: resume) else { return true }
         let overlay = (store.layoutSummary(of: version)?.overlayBlocks ?? 0) * ObjectLayout.blockSize
         let limit = host.tuning.erasure.overlaySize
-        guard host.beginFold(isUrgent: completion != nil || overlay >= 2 * limit) else { return }
+        let urgency: FoldUrgency =
+            completion != nil || overlay >= 2 * limit
+            ? .awaited : trigger == .overflow || isSpaceShort ? .pressing : .idle
+        guard host.beginFold(urgency) else { return false }
         guard trigger != .overflow || overlay >= limit, let (plan, layout) = foldPlan(for: version, on: trigger)
         else {
             host.endFold()
             folds.dismissCandidate(version, on: trigger)
-            return completion?(false) ?? ()
+            completion?(false)
+            return true
         }
         folds.setOverflowing(false, version)
         let encoded = plan.ranges.flatMap { layout.extents(in: $0, dataShards: plan.dataShards) }.flatMap(
             ObjectLayout.blocks)
-        folds.begin(Folds.Fold(of: version, plan, encoded: encoded))
+        folds.begin(
+            Folds.Fold(of: version, plan, encoded: encoded, pacedSince: urgency == .idle ? host.nowMilliseconds : nil))
         if let completion { folds.addCompletion(of: head, completion) }
         scheduler.hold(head)
         parts.reader.read(
@@ -145,6 +175,7 @@ final class FoldScheduler<Host: PGHost>: ErasurePart<Host>, UsesScheduler, UsesR
                 commitFold(of: head)
             }
         }
+        return true
     }
 
     /// Nil if no fold is worthwhile.
@@ -210,7 +241,8 @@ final class FoldScheduler<Host: PGHost>: ErasurePart<Host>, UsesScheduler, UsesR
 
     private func endFold(of head: ObjectID, isDone: Bool = false) {
         guard let fold = folds.end(head) else { return }
-        host.endFold()
+        let pacedSince = isDone ? fold.pacedSince : nil, pause = pacedSince.map { _ in nextSerial() }
+        if let pause { pauses.insert(pause) } else { host.endFold() }
         if !isDone {
             host.occurred(.foldCancelled)
             folds.dismissCandidate(fold.version, on: .idle)
@@ -218,6 +250,10 @@ final class FoldScheduler<Host: PGHost>: ErasurePart<Host>, UsesScheduler, UsesR
         if let base = fold.base { parts.bases.releaseIfUnreferenced(base, by: head) }
         scheduler.resumeWaitingRequests(head)
         for completion in fold.completions { completion(isDone) }
+        guard let pacedSince, let pause else { return }
+        if !host.pause(pause, after: .folding, for: slot, took: host.nowMilliseconds - pacedSince) {
+            _ = endPause(pause)
+        }
     }
 }
 

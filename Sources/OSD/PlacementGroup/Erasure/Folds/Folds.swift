@@ -10,6 +10,8 @@ struct Folds {
         let plan: EncodingPlan
         /// The blocks that had data when the fold began.
         let encoded: [Int]
+        /// When the fold began, if it is background work.
+        let pacedSince: UInt64?
         /// The blocks that clients have changed since.
         fileprivate(set) var rewritten = BitSet()
         /// The new base, once it is stored.
@@ -21,8 +23,8 @@ struct Folds {
         /// Called when the fold ends. The argument is true if it succeeded.
         fileprivate(set) var completions: [(Bool) -> Void] = []
 
-        init(of version: ObjectID, _ plan: EncodingPlan, encoded: [Int]) {
-            (self.version, self.plan, self.encoded) = (version, plan, encoded)
+        init(of version: ObjectID, _ plan: EncodingPlan, encoded: [Int], pacedSince: UInt64?) {
+            (self.version, self.plan, self.encoded, self.pacedSince) = (version, plan, encoded, pacedSince)
         }
     }
 
@@ -80,14 +82,19 @@ struct Folds {
         candidates[version] = Candidate(since: time)
     }
 
-    /// The versions that are due for a fold, each with its trigger, in storage order.
-    func dueCandidates(now: UInt64, _ tuning: ErasureTuning, isSpaceShort: Bool) -> [(ObjectID, EncodingPolicy.Trigger)]
+    /// The versions that are due for a fold, in storage order.
+    func dueCandidates(now: UInt64, _ tuning: ErasureTuning, isSpaceShort: Bool) -> [ObjectID] {
+        candidates.keys.filter { trigger(of: $0, now: now, tuning, isSpaceShort: isSpaceShort) != nil }.sorted()
+    }
+
+    /// Nil unless the version is due for a fold.
+    func trigger(of version: ObjectID, now: UInt64, _ tuning: ErasureTuning, isSpaceShort: Bool)
+        -> EncodingPolicy.Trigger?
     {
-        candidates.compactMap { version, candidate -> (ObjectID, EncodingPolicy.Trigger)? in
-            let idle = now - min(now, candidate.since)
-            if idle >= tuning.longIdleMilliseconds || isSpaceShort { return (version, .atRest) }
-            return idle >= tuning.idleMilliseconds && candidate.considered == nil ? (version, .idle) : nil
-        }.sorted { $0.0 < $1.0 }
+        guard let candidate = candidates[version] else { return nil }
+        let idle = now - min(now, candidate.since)
+        if idle >= tuning.longIdleMilliseconds || isSpaceShort { return .atRest }
+        return idle >= tuning.idleMilliseconds && candidate.considered == nil ? .idle : nil
     }
 
     /// Records that a fold is not worthwhile, so that this trigger does not fire again.

@@ -215,7 +215,7 @@ final class ShardScanner<Host: PGHost>: ErasurePart<Host>, UsesCounter, UsesPeer
         while let job = scan.next {
             if isBlockedByFlags(job) {
                 scan.skipNextJob()
-            } else if host.beginRecovery(for: slot) {
+            } else if host.beginRecovery(for: slot, as: .recovery) {
                 scan.beginNextJob()
                 checkShards(job)
             } else {
