@@ -113,6 +113,8 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     case changeHistory = "the history of changed blocks"
     /// Backups store their tables in pages, and small changes as patches.
     case pagedBackups = "a backup in format 2"
+    /// Headers list the ranges whose objects were given up.
+    case lostRanges = "a record of lost ranges"
 
     /// The level that introduces the feature.
     package var level: FormatLevel { FormatLevel(rawValue: levelNumber) }
@@ -139,7 +141,7 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
             .stretchMode, .parentCache, .compression, .dashboard, .webhook:
             11
         case .attachmentOptions, .rollbackIndex, .sharedDeviceSessions, .brokenLinks, .spaceCounts, .reclaimedParents,
-            .imageIndex, .smallIncrements, .droppedEpochs, .changeHistory, .pagedBackups:
+            .imageIndex, .smallIncrements, .droppedEpochs, .changeHistory, .pagedBackups, .lostRanges:
             12
         }
     }

@@ -32,6 +32,8 @@ struct SnapshotSource: BackupSource {
     /// The objects that a resize has truncated count as changed, even if the image has grown again.
     func rangesChanged(since token: String, below end: UInt64, _ body: (Range<UInt64>) -> Void) async throws -> Bool {
         guard let base = ClusterImage.snapshot(token, in: info.header), base.id < snapshot.id else { return false }
+        // A patch is found by comparing both snapshots, so the base must still have what its backup has.
+        guard info.header.lostRanges(since: base.id).isEmpty else { return false }
         try await scan(.hasChanged(since: base.id), 0..<end, since: base, body)
         return true
     }

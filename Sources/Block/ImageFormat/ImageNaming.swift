@@ -66,6 +66,8 @@ package enum ImageNaming {
     /// Header: a number that changes with every rollback, even a retried rollback. Absent if the image was never rolled
     /// back.
     package static let lastRollback = Bytes("nacre_last_rollback")
+    /// Header: the ranges whose objects were given up (`LostRanges`).
+    package static let lostRanges = Bytes("nacre_lost_ranges")
     /// Header: the owner of the image (`ImageOwner`).
     package static let owner = Bytes("nacre_owner")
     package static let displacedPrefix = Bytes("nacre_displaced_")

@@ -235,3 +235,34 @@ def test_older_version_is_deleted_only_after_a_warning(start_pool, workspace):
     assert place in nacre.error("pg", "mark-unfound-lost", group, "delete", status=1)
     assert place in wait_until("it is reverted", lambda: nacre("pg", "mark-unfound-lost", group, "revert"))
     disk.check()
+
+
+@pytest.mark.long
+def test_next_backup_and_diffs_follow_a_revert(start_pool, workspace):
+    cluster, images = start_pool("replicated", groups=1)
+    nacre, disk = cluster.nacre, Disk.create(images)
+    group, name = nacre.json("pg", "ls-by-pool", "pool")["pg_stats"][0]["pgid"], disk.object_at(OBJECT)
+    nacre("backup", "target", "add", "usb", workspace / "usb")
+    wait_until("the image is closed", lambda: not images.rbd.json("status", "disk")["watchers"])
+    stop_osds(cluster, 2)
+    (source := workspace / "block").write_bytes(bytes(BLOCK))
+    nacre("rados", "-p", "pool", "put", name, source, "--offset", BLOCK)
+    images.rbd("snap", "create", "disk@before")
+    nacre("backup", "create", "pool/disk", "--to", "usb")
+    nacre("osd", "set", "norecover")
+    cluster.start_again()
+    wait_until("osd.2 has the log", lambda: states(cluster) == ["active+recovering+degraded"])
+    # A write to the header recovers it, so only the data object is lost.
+    images.rbd("image-meta", "set", "disk", "key", "value")
+    destroy(cluster, 0, 1)
+    for osd in (0, 1):
+        cluster.start_osd(osd)
+    nacre("osd", "unset", "norecover")
+    wait_until("all OSDs were asked", lambda: states(cluster) == ["active+recovering+recovery_unfound+degraded"])
+    wait_until("it is reverted", lambda: nacre("pg", "mark-unfound-lost", group, "revert"))
+
+    changes = images.rbd.json("diff", "--from-snap", "before", "disk")
+    assert [(each["offset"], each["length"]) for each in changes] == [(OBJECT, OBJECT)]
+    nacre("backup", "create", "pool/disk", "--to", "usb")
+    nacre("backup", "restore", "usb", "pool/disk", "--as", "pool/restored")
+    Disk(images, "restored", disk.content).check()

@@ -11,6 +11,8 @@ public final class ExtentScan {
     private var pendingQueries: [(range: Range<UInt64>, reply: PendingOutcome)] = []
     /// The offset up to which the scan is complete.
     public private(set) var position: UInt64 = 0
+    /// These ranges match, whatever the image answers.
+    package var knownMatches = RangeSet<UInt64>()
 
     private static let objectsPerQuery: UInt64 = 256
     private static let maxQueriesInFlight = 4
@@ -52,6 +54,10 @@ public final class ExtentScan {
         for extent in extents {
             if extent.matches { add(position..<position + extent.length, to: &found) }
             position += extent.length
+        }
+        if !knownMatches.isEmpty {
+            found = Array(
+                knownMatches.intersection(RangeSet(range.lowerBound..<position)).union(RangeSet(found)).ranges)
         }
         // A reply with too many extents covers only the start of the range.
         if position < range.upperBound {

@@ -31,7 +31,8 @@ struct HeaderTracker {
     /// Set once another image has replaced this one.
     private(set) var handover: Handover?
     /// The snapshot ids of the images that this one has replaced. In this image, the same ids may mean other snapshots.
-    private(set) var formerSnapshots: Set<SnapID> = []
+    private var formerSnapshots: Set<SnapID> = []
+    private var lostRanges: LostRanges?
 
     /// Starts from the header of an image that is being opened. Initially, writes need no ownership.
     init(_ header: ImageHeader, client: UInt64, isWritable: Bool) {
@@ -40,7 +41,7 @@ struct HeaderTracker {
         mayChange = isWritable
         knownOwner = header.knownOwner
         hasExclusiveLock = header.hasExclusiveLock
-        isBeingMoved = header.move != nil
+        (isBeingMoved, lostRanges) = (header.move != nil, header.lostRanges)
     }
 
     /// `outdatedRequests` are the image's requests in flight from earlier generations.
@@ -275,7 +276,16 @@ struct HeaderTracker {
 
     // MARK: Moves
 
-    mutating func apply(isBeingMoved: Bool) { self.isBeingMoved = isBeingMoved }
+    mutating func apply(isBeingMoved: Bool, lostRanges: LostRanges?) {
+        (self.isBeingMoved, self.lostRanges) = (isBeingMoved, lostRanges)
+    }
+
+    /// The first part of a range that counts as changed since a snapshot, whatever its objects say: they were given up,
+    /// or the snapshot's id is ambiguous.
+    func uncertainRange(since snapshot: SnapID, in range: Range<UInt64>) -> Range<UInt64>? {
+        formerSnapshots.contains(snapshot)
+            ? range : lostRanges?.changed(since: snapshot).intersection(RangeSet(range)).ranges.first
+    }
 
     /// Records the snapshot ids of this image, which has been migrated.
     mutating func addFormerSnapshots(_ snapshots: some Sequence<SnapID>) { formerSnapshots.formUnion(snapshots) }

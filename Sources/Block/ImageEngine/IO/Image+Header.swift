@@ -22,7 +22,7 @@ extension Image {
             return replyToNotices()
         }
         guard !isRemovedOrRolledBack(header) else { return markRemoved() }
-        tracker.apply(isBeingMoved: header.move != nil)
+        tracker.apply(isBeingMoved: header.move != nil, lostRanges: header.lostRanges)
         tracker.applyPaths(in: header, now: objects.now)
         if snapshot == nil {
             let event = changeOwnership { $0.applyOwner(in: header) }

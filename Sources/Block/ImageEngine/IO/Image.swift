@@ -149,9 +149,13 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         var most = ImageLimits.mappedObjects << UInt64(layout.order) - offset % layout.objectSize
         if layout.isStriped { most = min(most, ImageLimits.mappedStripes) }
         guard offset <= size, length <= size - offset else { return reply.finish(.failed(errno: Errno.invalid)) }
-        if case .hasChanged(let since) = query, tracker.formerSnapshots.contains(since), length > 0 {
-            // The snapshot id is ambiguous, so the whole range counts as changed.
-            return reply.finish(.extents([ImageExtent(length: min(length, most), isSo: true)]))
+        if case .hasChanged(let since) = query, length > 0,
+            let uncertain = tracker.uncertainRange(since: since, in: offset..<offset + min(length, most))
+        {
+            guard uncertain.lowerBound > offset else {
+                return reply.finish(.extents([ImageExtent(length: uncertain.upperBound - offset, isSo: true)]))
+            }
+            most = uncertain.lowerBound - offset
         }
         begin(.map(query, isOne: isOne), offset, min(length, most), reply, beyondEnd: Errno.invalid)
     }

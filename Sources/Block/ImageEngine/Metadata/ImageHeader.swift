@@ -27,6 +27,8 @@ public struct ImageHeader: Hashable, Sendable {
     package var rollingBack: SnapID?
     /// A number that changes with every rollback; nil before the first.
     package var lastRollback: UInt64?
+    /// Nil unless objects of the image or of an ancestor were given up.
+    package private(set) var lostRanges: LostRanges?
     /// The client that changes the image; nil before the first change, and after its owner has closed it.
     public package(set) var owner: ImageOwner?
     /// The Ceph client that owned the image last and has only paused, if no other has taken it since.
@@ -107,6 +109,11 @@ public struct ImageHeader: Hashable, Sendable {
         return parent
     }
 
+    /// The ranges that may differ from an earlier copy of this snapshot, because their objects were given up.
+    package func lostRanges(since snapshot: SnapID) -> RangeSet<UInt64> {
+        lostRanges?.changed(since: snapshot) ?? RangeSet()
+    }
+
     /// The snap context for writes.
     package var context: SnapContext {
         SnapContext(sequence: SnapID(snapshotSequence), snaps: snapshots.reversed().map(\.id)) ?? .none
@@ -130,7 +137,7 @@ public struct ImageHeader: Hashable, Sendable {
         ImageNaming.snapshotLimit, ImageNaming.group, ImageNaming.hold, ImageNaming.stripeUnit, ImageNaming.stripeCount,
         ImageNaming.move, ImageNaming.origin, ImageNaming.dataPool, ImageNaming.pausedOwner, ImageNaming.trashed,
         ImageNaming.mirror, ImageNaming.attachments, ImageNaming.unformatted, ImageNaming.activePaths,
-        ImageNaming.formerSize,
+        ImageNaming.formerSize, ImageNaming.lostRanges,
     ]
 
     /// The requests that read the header, for `init(decoding:)`.
@@ -207,6 +214,9 @@ public struct ImageHeader: Hashable, Sendable {
         if let entry = entries.first(where: { $0.key == ImageNaming.activePaths }) {
             activePaths = try ActivePaths(decoding: entry.value)
             activePaths.prune(to: attachments)
+        }
+        if let entry = entries.first(where: { $0.key == ImageNaming.lostRanges }) {
+            lostRanges = try LostRanges(decoding: entry.value)
         }
         unformatted = entries.first { $0.key == ImageNaming.unformatted }?.value
         hasTrashMark = value(ImageNaming.trashed) != nil

@@ -14,6 +14,8 @@ struct Difference: Sendable {
     var annotation: SnapshotAnnotation?
     /// True if the copy is a clone of the same parent as the source, so that it needs only the source's own data.
     var sharesParent = false
+    /// The ranges that the copy has lost since it got `from`. They are copied as if they had changed.
+    var lostRanges = RangeSet<UInt64>()
 }
 
 extension Difference {

@@ -13,7 +13,9 @@ struct DifferenceReader {
     func read(into writer: DifferenceWriter) async throws(RBDError) {
         try await withSnapshot(from: writer.start) { image, ranges throws(RBDError) in
             guard difference.sharesParent else {
-                return try await Self.copy(image, ExtentScan(of: image, query, in: ranges), to: writer)
+                let scan = ExtentScan(of: image, query, in: ranges)
+                scan.knownMatches = difference.lostRanges
+                return try await Self.copy(image, scan, to: writer)
             }
             var offset = writer.start
             while offset < image.size { offset = try await Self.copyOwnData(image, at: offset, to: writer) }
@@ -27,11 +29,9 @@ struct DifferenceReader {
         from start: UInt64 = 0, _ body: (any ImageAccess, [Range<UInt64>]) async throws(RBDError) -> Void
     ) async throws(RBDError) {
         let ids = [difference.to.id] + (difference.from.map { [$0.id] } ?? [])
-        let ranges = try await DataObjects(source.store).changed(
-            source.info, since: difference.from, until: difference.to
-        ).map {
-            $0.clamped(to: start..<UInt64.max)
-        }
+        let changed = try await DataObjects(source.store).changed(
+            source.info, since: difference.from, until: difference.to)
+        let ranges = RangeSet(changed).union(difference.lostRanges).ranges.map { $0.clamped(to: start..<UInt64.max) }
         try await site.withImage(source.info.name, at: difference.to.name, as: .user) { image, info throws(RBDError) in
             guard info.id == source.info.id,
                 info.header.snapshots.contains(where: { $0.id == difference.to.id && $0.name == difference.to.name })

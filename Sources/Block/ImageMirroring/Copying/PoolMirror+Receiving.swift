@@ -42,6 +42,9 @@ extension PoolMirror {
             let begun = rest.first { job.copy.mirror.content == .between(from?.created, $0.created) }
             guard let to = begun ?? rest.first(where: { $0.service == nil || $0.id == newest.id }) else { break }
             var difference = try await Difference(of: source, from: from, to: to)
+            if let own = from.flatMap(job.copy.counterpart) {
+                difference.lostRanges = job.copy.info.header.lostRanges(since: own.id)
+            }
             if from == nil, begun != nil || job.copy.mirror.content == .equal(nil) {
                 difference.sharesParent = try await sharesParent(job.copy, with: to, of: source)
             }

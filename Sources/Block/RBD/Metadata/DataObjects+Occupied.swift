@@ -28,10 +28,10 @@ extension DataObjects {
     package func changed(
         _ info: ImageInfo, since base: ImageSnapshot?, until end: ImageSnapshot?
     ) async throws(RBDError) -> [Range<UInt64>] {
-        if let base, let objects = try await changedObjectRanges(of: info, since: base, until: end) {
-            return ranges(of: objects, in: info)
-        }
-        return try await occupied(info, at: [end?.id ?? .head] + (base.map { [$0.id] } ?? []))
+        guard let base else { return try await occupied(info, at: [end?.id ?? .head]) }
+        var written = try await changedObjectRanges(of: info, since: base, until: end).map { ranges(of: $0, in: info) }
+        if written == nil { written = try await occupied(info, at: [end?.id ?? .head, base.id]) }
+        return Array(RangeSet(written ?? []).union(info.header.lostRanges(since: base.id)).ranges)
     }
 
     /// Nil if the index cannot tell, or is not worth asking.

@@ -5,6 +5,7 @@ import MonitorCommands
 import Protocol
 import RADOS
 import RBD
+import Storage
 import Tasks
 import Wire
 
@@ -124,7 +125,7 @@ struct PGActions: Sendable {
         }
     }
 
-    private func fetchUnfound(in pg: PG) async throws(CommandError) -> UnfoundReport {
+    private func unfoundObjects(in pg: PG) async throws(CommandError) -> [UnfoundObject] {
         var found: [UnfoundObject] = []
         var hasMore = true
         while hasMore, found.count < PGLimits.missingObjects {
@@ -137,6 +138,11 @@ struct PGActions: Sendable {
                 throw invalidReplyError(pg, error)
             }
         }
+        return found
+    }
+
+    private func fetchUnfound(in pg: PG) async throws(CommandError) -> UnfoundReport {
+        let found = try await unfoundObjects(in: pg)
         var report = UnfoundReport(found, epoch: pg.epoch)
         let images = await ImageOwners.find(of: found.map(\.object), in: connection.cluster)
         for (index, unfound) in found.enumerated() {
@@ -176,8 +182,15 @@ struct PGActions: Sendable {
         let objects = try await waitForBlockSearch(in: pg)
         if remedy == .delete, !isConfirmed { try await refuseToRemoveReadableData(of: objects, in: pg) }
         done.recordLosses(in: objects)
-        func show() { output.show(done) { $0.text } }
-        var attempt = 0
+        var (attempt, lost) = (0, try await recordLosses(in: pg, except: []))
+        func show() async {
+            output.show(done) { $0.text }
+            // A header may have been among the lost objects.
+            guard done.removed + done.reverted > 0, await !ImageLosses.record(lost, in: connection.cluster) else {
+                return
+            }
+            output.printMessage("diffs may not show this loss: make the next backup of these images with --full")
+        }
         while true {
             let reply = try await send(pg, .giveUpUnfound(remedy.decision))
             let counts: UnfoundCounts
@@ -187,24 +200,34 @@ struct PGActions: Sendable {
                 throw invalidReplyError(pg, error)
             }
             if let refusal = done.refusal {
-                if done.removed + done.reverted > 0 { show() }
+                if done.removed + done.reverted > 0 { await show() }
                 throw CommandError(errno: EBUSY, refusal)
             }
             guard counts.left > 0 else {
                 done.recordWholeLosses(in: objects, except: done.kept > 0 ? try await fetchUnfound(in: pg).objects : [])
-                return show()
+                return await show()
             }
             attempt = counts.removed + counts.reverted == 0 ? attempt + 1 : 0
             guard attempt > 0 else { continue }
             guard attempt < Self.maxAttempts else {
-                if done.removed + done.reverted > 0 { show() }
+                if done.removed + done.reverted > 0 { await show() }
                 throw CommandError(
                     errno: EBUSY,
                     "pg \(pg.id): \(counts.left) unfound objects are in use or being searched for again: try again")
             }
             try await Poller(every: .milliseconds(500)).wait()
             done.recordLosses(in: try await fetchUnfound(in: pg).objects)
+            lost.formUnion(try await recordLosses(in: pg, except: lost))
         }
+    }
+
+    /// Tells the images of the objects that are about to be given up as a whole, and returns these objects. This comes
+    /// first, so that diffs show the loss even if the command is interrupted.
+    private func recordLosses(in pg: PG, except known: Set<ObjectID>) async throws(CommandError) -> Set<ObjectID> {
+        let whole = try await unfoundObjects(in: pg).filter { $0.unreadable.isEmpty && $0.holders.isEmpty }
+        let objects = Set(whole.map(\.object)).subtracting(known)
+        _ = await ImageLosses.record(objects, in: connection.cluster)
+        return objects
     }
 
     /// Waits until the primary has identified the unreadable blocks, and returns the unfound objects. Every block that
