@@ -52,6 +52,9 @@ public struct StoreCounters: Hashable, Sendable {
     public var sharedRecords: UInt64 = 0
     /// Blocks that a read found in the cache.
     public var cachedBlocks: UInt64 = 0
+    /// Keys that scans have visited: those of objects and of their index, and those of omaps.
+    public var scannedObjectKeys: UInt64 = 0
+    public var scannedOmapKeys: UInt64 = 0
 
     /// Units that the rewriter has moved, and those of them that left a sparse unit.
     public var rewrittenUnits: UInt64 = 0

@@ -29,6 +29,8 @@ package struct RunningDaemon: Sendable {
     package let stop: @Sendable () async -> Void
     /// Set for a gateway whose connections can outlive it. `stop` must follow.
     package var handOver: HandOver?
+    /// A line that counts its work so far; nil if it counts none.
+    var work: @Sendable () async -> String? = { nil }
 
     package typealias HandOver = @Sendable (_ deadline: NIODeadline) async -> HandedState
 
@@ -183,13 +185,14 @@ extension RunningDaemon {
         }
         do {
             let osd = try await OSDDaemon.start(configuration, on: group.next(), logger: DaemonLog.logger("osd"))
-            let daemon = RunningDaemon(
+            var daemon = RunningDaemon(
                 ready: "\(osd.id) \(osd.endpoint)",
                 failed: { (try? await osd.waitForFailure()).map { CommandError(errno: EIO, "\(osd.id): \($0)") } },
                 stop: {
                     try? await osd.stop()
                     try? await group.shutdownGracefully()
                 })
+            daemon.work = { try? await "\(osd.id): \(osd.work())" }
             return (daemon, osd.id, osd.store)
         } catch let error as OSDError {
             try? await group.shutdownGracefully()

@@ -18,6 +18,8 @@ package enum ProcessRunner {
         case failed(CommandError)
         case signal
         case reload
+        case workRequest
+        case work(String)
         case renewal
         /// The gateway has the connections of its predecessor, or they are closed.
         case handoverEnded
@@ -26,7 +28,7 @@ package enum ProcessRunner {
     /// Runs the daemons that `start` starts. `announce` gets a line for each daemon that is ready, and `last` when all
     /// are. On SIGHUP, the daemons reload their files. On `LocalServices.renewal`, they stop, and the process executes
     /// the currently installed program. A gateway then hands its connections over, as it does when a service manager
-    /// stops it. `isSuccessor` is true if connections wait for this process.
+    /// stops it. `isSuccessor` is true if connections wait for this process. On SIGUSR1, OSDs announce their work so far.
     ///
     /// After SIGTERM or SIGINT, or when the terminal closes, this stops all daemons and returns. With `endsWhenReady`,
     /// it does the same once all daemons are ready. If a daemon fails, this throws its error. In each case, the process
@@ -50,12 +52,13 @@ package enum ProcessRunner {
         raiseOpenFileLimit()
         let terminal = Terminal()
         var successor = Successor(ignoresHangup: terminal.isIgnored)
-        let sources = [SIGTERM, SIGINT, SIGHUP, LocalServices.renewal].map { number in
+        let sources = [SIGTERM, SIGINT, SIGHUP, SIGUSR1, LocalServices.renewal].map { number in
             signal(number, SIG_IGN)
             let source = DispatchSource.makeSignalSource(signal: number)
             source.setEventHandler {
                 switch number {
                 case SIGHUP: sink.yield(terminal.isClosed ? .signal : .reload)
+                case SIGUSR1: sink.yield(.workRequest)
                 case LocalServices.renewal: sink.yield(.renewal)
                 default: sink.yield(.signal)
                 }
@@ -117,6 +120,10 @@ package enum ProcessRunner {
             case .reload:
                 isToReload = true
                 for daemon in running { await daemon.reload() }
+            case .workRequest:
+                // An event loop may hang, and other signals must not wait for it.
+                for daemon in running { Task { if let line = await daemon.work() { sink.yield(.work(line)) } } }
+            case .work(let line): announce("work \(line)")
             }
         }
         // The service manager would kill a process that keeps running after it has announced its shutdown.

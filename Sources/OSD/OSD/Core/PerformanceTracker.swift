@@ -5,6 +5,8 @@ import Wire
 struct PerformanceTracker {
     /// Client traffic since startup, by pool.
     private(set) var traffic: [PoolID: OSDPerformance.ClientTraffic] = [:]
+    /// Requests since startup that neither read nor write data.
+    private var otherRequests: UInt64 = 0
     /// The commit latency in milliseconds: a moving average in which the latest second has weight 1/4.
     private(set) var commitMilliseconds = 0.0
     /// The fraction of time in which the process could not run its ticks, averaged over about ten seconds.
@@ -56,8 +58,13 @@ struct PerformanceTracker {
 
     /// Counts a request that reads or writes data. True for a write, false for a read, nil for neither.
     mutating func recordRequest(_ steps: [ObjectOperation], in pool: PoolID) -> Bool? {
-        traffic[pool, default: .init()].recordRequest(steps)
+        let isWrite = traffic[pool, default: .init()].recordRequest(steps)
+        if isWrite == nil { otherRequests += 1 }
+        return isWrite
     }
+
+    /// All requests since startup. One that reads and writes counts twice.
+    var requests: UInt64 { traffic.values.reduce(otherRequests) { $0 + $1.reads + $1.writes } }
 }
 
 extension OSDPerformance.ClientTraffic {

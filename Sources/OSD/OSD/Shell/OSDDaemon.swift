@@ -318,6 +318,11 @@ public final class OSDDaemon: Sendable {
     /// Returns the reason when the OSD cannot continue.
     public func waitForFailure() async throws -> String { try await failure.get() }
 
+    package func work() async throws -> WorkReport {
+        let shell = shell
+        return try await loop.submit { WorkReport(of: shell.value.core) }.get()
+    }
+
     /// Notifies the cluster and closes every session. The store needs no clean shutdown: everything acknowledged is in
     /// its journal.
     public func stop() async throws {

@@ -11,10 +11,15 @@ final class MetadataView<Keys: KeyValueStore> {
     /// Key changes that the metadata store does not have yet.
     private(set) var changes = KeyGenerations()
     private var blockingReads: UInt64 = 0
+    private var scanned: (objects: UInt64, omap: UInt64) = (0, 0)
 
     init(keys: Keys) { self.keys = keys }
 
-    func addCounters(to counters: inout StoreCounters) { counters.blockingReads += blockingReads }
+    func addCounters(to counters: inout StoreCounters) {
+        counters.blockingReads += blockingReads
+        counters.scannedObjectKeys += scanned.objects
+        counters.scannedOmapKeys += scanned.omap
+    }
 
     // MARK: - Changes
 
@@ -72,6 +77,21 @@ final class MetadataView<Keys: KeyValueStore> {
     /// Scans the metadata store, merged with the pending key changes. The range must contain keys of one kind. Pass
     /// `removedSingly` only if none of these keys was deleted by a range removal.
     func scan(
+        from lower: Bytes, to upper: Bytes, removedSingly: Bool = false, _ body: (Bytes, Bytes) -> Bool
+    ) throws(StoreError) {
+        var count: UInt64 = 0
+        try scanWithoutCounting(from: lower, to: upper, removedSingly: removedSingly) { key, value in
+            count += 1
+            return body(key, value)
+        }
+        switch lower[0] {
+        case StoreKeys.objectTag, StoreKeys.indexTag, StoreKeys.changeTag: scanned.objects += count
+        case StoreKeys.omapTag: scanned.omap += count
+        default: break
+        }
+    }
+
+    private func scanWithoutCounting(
         from lower: Bytes, to upper: Bytes, removedSingly: Bool = false, _ body: (Bytes, Bytes) -> Bool
     ) throws(StoreError) {
         var newer = MergedChangeCursor(changes.tables(of: lower[0]), from: lower, to: upper)
@@ -287,10 +307,15 @@ final class MetadataView<Keys: KeyValueStore> {
         }
     }
 
-    /// The versions of an object, oldest first.
+    /// The versions of an object, oldest first. They do not count as scanned, because the store's own jobs ask for them
+    /// at any time.
     func listVersions(of id: ObjectID) throws(StoreError) -> [ObjectID] {
         let (lower, upper) = (StoreKeys.object(id.at(SnapID(0))), StoreKeys.object(id.at(SnapID(.max))))
-        let found = try entries(from: lower, to: Bytes(upper.array + [0]), prefix: lower.count - 8, limit: .max)
-        return found.map { entry in id.at(SnapID(entry.key.array.reduce(0) { $0 << 8 | UInt64($1) })) }
+        var versions: [ObjectID] = []
+        try scanWithoutCounting(from: lower, to: Bytes(upper.array + [0])) { key, _ in
+            versions.append(id.at(SnapID(key[lower.count - 8..<key.count].array.reduce(0) { $0 << 8 | UInt64($1) })))
+            return true
+        }
+        return versions
     }
 }
