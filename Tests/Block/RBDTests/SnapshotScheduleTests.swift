@@ -80,6 +80,25 @@ import RBD
                 == ["auto-2027-01-14-0000", "mine", "auto-2027-01-15-1600", "auto-2027-01-15-1700"])
     }
 
+    @Test func runCostsTheSameWithMoreClones() async throws {
+        func requests(clones: Int) async throws -> Int {
+            let bench = Bench()
+            try await bench.images.create("a", size: ByteCount(1 << 30))
+            try await bench.schedules.add(hourly, keeping: try Retention(parsing: "1"), for: .image("a"))
+            try await bench.passHour()
+            let first = try #require(try await bench.snapshots(of: "a").first)
+            for number in 0..<clones {
+                _ = try await bench.images.clone(first, of: "a", to: Name("clone\(number)"), in: bench.images)
+            }
+            try await bench.passHour()
+            bench.pool.begin()
+            try await bench.passHour()
+            #expect(try await bench.snapshots(of: "a").count == 2)
+            return bench.pool.requests
+        }
+        #expect(try await requests(clones: 3) == requests(clones: 30))
+    }
+
     @Test(arguments: [SnapshotSchedule.Subject.place, .image("a")])
     func replacedSchedulePrunesByItsNewRule(subject: SnapshotSchedule.Subject) async throws {
         let (bench, many, few) = (Bench(), try Retention(parsing: "9"), try Retention(parsing: "1"))

@@ -196,7 +196,8 @@ package struct CloneFlattener: Sendable {
             let (end, layout) = (overlap, info.header.layout)
             try await DataObjects(there).forEachPart(info.name, nil) { part throws(RBDError) in
                 try await DataObjects(there).forEachObject(
-                    prefix: String(decoding: layer.prefix, as: UTF8.self), in: part, info.name, nil, at: layer.snap
+                    prefix: String(decoding: layer.prefix, as: UTF8.self), in: part, info.name, nil,
+                    .existing(at: layer.snap)
                 ) { object throws(RBDError) in
                     guard let number = ImageNaming.number(of: object, prefix: layer.prefix) else { return }
                     let part = 0..<layer.layout.bytes(of: number, before: end)

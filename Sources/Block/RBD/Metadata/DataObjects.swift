@@ -49,12 +49,12 @@ package struct DataObjects: Sendable {
         _ = try await parts.concurrentMap(progress: { progress?(UInt64($0), UInt64(parts.count) + 1) }, body)
     }
 
-    /// Processes the data objects in a part of the pool that exist at `snap`, and keeps the lease if there is one.
+    /// Processes the data objects in a part of the pool that are selected, and keeps the lease if there is one.
     func forEachObject(
-        prefix: String, in span: ClosedRange<UInt32>, _ name: Name, _ lease: ChangeLease?, at snap: SnapID = .head,
-        _ body: (ObjectName) async throws(RBDError) -> Void
+        prefix: String, in span: ClosedRange<UInt32>, _ name: Name, _ lease: ChangeLease?,
+        _ selection: Selection = .existing(at: .head), _ body: (ObjectName) async throws(RBDError) -> Void
     ) async throws(RBDError) {
-        try await forEachListing(prefix: prefix + ".", in: span, name, lease, .existing(at: snap)) {
+        try await forEachListing(prefix: prefix + ".", in: span, name, lease, selection) {
             names throws(RBDError) in
             for object in names {
                 try await lease?.renewIfDue()

@@ -111,13 +111,12 @@ package struct ScheduledSnapshots: Sendable {
     package func reasonsToKeep(
         of snapshots: [ImageSnapshot], in info: ImageInfo
     ) async throws(RBDError) -> [SnapID: SnapshotNeed] {
-        let cloned = Set(try await ImageClones(store).clones(of: info.id, info.name, at: nil).children.map(\.snap))
         let read = try await snapshotsBeingRead(of: info)
         var needs: [SnapID: SnapshotNeed] = [:]
         for snapshot in snapshots where !snapshot.isBeingRemoved {
             if snapshot.isProtected {
                 needs[snapshot.id] = .isProtected
-            } else if cloned.contains(snapshot.id) {
+            } else if try await ImageClones(store).hasClones(info.id, at: snapshot.id) {
                 needs[snapshot.id] = .hasClones
             } else if read?.contains(snapshot.id) ?? true {
                 needs[snapshot.id] = .isRead

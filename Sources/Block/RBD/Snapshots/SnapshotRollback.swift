@@ -92,16 +92,22 @@ package struct SnapshotRollback: Sendable {
         let scope = SnapshotScope(context: info.header.context)
         let prefix = info.header.objectPrefix
         let dataStore = try await store.usingDataPool(info.header, name)
+        let selections = await Self.objectsThatMayDiffer(from: snapshot.id, in: dataStore)
         try await DataObjects(dataStore).forEachPart(name, progress) { part throws(RBDError) in
-            // Roll back existing objects first, because the objects that the rollback creates already have the
-            // snapshot's state.
-            for snap in [SnapID.head, snapshot.id] {
-                try await DataObjects(dataStore).forEachObject(
-                    prefix: prefix, in: part, name, lease, at: snap
-                ) { object throws(RBDError) in
+            for selection in selections {
+                try await DataObjects(dataStore).forEachObject(prefix: prefix, in: part, name, lease, selection) {
+                    object throws(RBDError) in
                     try await dataStore.perform([.rollback(to: snapshot.id)], on: object, name, in: scope)
                 }
             }
         }
+    }
+
+    private static func objectsThatMayDiffer(from snap: SnapID, in store: ImageStore) async -> [DataObjects.Selection] {
+        if await store.pool.level.supports(.imageIndex), let snaps = SnapContext(sequence: snap, snaps: [snap]) {
+            return [.changed(since: snaps)]
+        }
+        // Existing objects come first, because the objects that the rollback creates already have the snapshot's state.
+        return [.existing(at: .head), .existing(at: snap)]
     }
 }
