@@ -12,6 +12,8 @@ from harness.csi_client import capability
 from harness.processes import FAILURES, exit_on_signals
 from harness.workspace import standalone_workspace
 
+FEW_SIBLINGS = 20
+
 
 def measure(controller: Driver, count: int) -> dict[str, float]:
     """The milliseconds for each volume, by call."""
@@ -41,13 +43,44 @@ def measure(controller: Driver, count: int) -> dict[str, float]:
     return times
 
 
+def measure_siblings(controller: Driver, counts: tuple[int, int]) -> Results:
+    """The milliseconds that one more clone takes beside so many others. Each count has its own pool."""
+
+    def create(pool: str, name: str, source: str = "") -> str:
+        fields = {"volume_content_source": {"volume": {"volume_id": source}}} if source else {}
+        request = {"volume_capabilities": [capability()], "parameters": {"pool": pool}, **fields}
+        return str(controller.call("CreateVolume", name=f"{pool}-{name}", **request)["volume"]["volume_id"])
+
+    sources = {}
+    for count in counts:
+        pool = f"beside{count}"
+        controller.cluster.create_pool(pool)
+        sources[count] = create(pool, "source")
+        for number in range(count):
+            create(pool, str(number), sources[count])
+        assert len(controller.cluster.rbd.json("snap", "ls", "--all", f"{pool}/{pool}-source")) == 1
+    results: Results = {"a clone is created": {}, "a clone is deleted": {}}
+    for _ in range(51):
+        for count in counts:
+            start = time.monotonic()
+            clone = create(f"beside{count}", "one-more", sources[count])
+            middle = time.monotonic()
+            controller.call("DeleteVolume", volume_id=clone)
+            for row, seconds in zip(results.values(), (middle - start, time.monotonic() - middle), strict=True):
+                row.setdefault(f"ms beside {count}", []).append(1000 * seconds)
+    return results
+
+
 def main() -> None:
     parser = argparse.ArgumentParser("tools/bench volumes")
     parser.add_argument("--volumes", type=int, default=100)
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--siblings", type=int)
     args = parser.parse_args()
     if min(args.volumes, args.rounds) < 1:
         sys.exit("--volumes and --rounds: give whole numbers above 0")
+    if args.siblings is not None and args.siblings <= FEW_SIBLINGS:
+        sys.exit(f"--siblings: give a whole number above {FEW_SIBLINGS}")
     exit_on_signals()
     counts = (args.volumes, 10 * args.volumes)
     columns = [*(f"ms each of {count}" for count in counts), "ratio"]
@@ -57,6 +90,10 @@ def main() -> None:
             cluster = Cluster(workspace, monitors=1, is_encrypted=False)
             cluster.start()
             controller = Driver(workspace, cluster, "controller", "--pool", "rbd")
+            if args.siblings:
+                results = measure_siblings(controller, (FEW_SIBLINGS, args.siblings))
+                print_table(list(results["a clone is deleted"]), results)
+                return
             # The first calls wait for the PGs, and for connections.
             measure(controller, 20)
             for number in range(args.rounds):
