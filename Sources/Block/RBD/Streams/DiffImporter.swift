@@ -116,7 +116,7 @@ public final class DiffImporter {
         guard let image else { return }
         let info = try await store.info(name)
         let snapshot = info.header.snapshots.first { $0.name == from }
-        let ranges = try await DataObjects(store).occupied(info, at: [.head] + (snapshot.map { [$0.id] } ?? []))
+        let ranges = try await DataObjects(store).changed(info, since: snapshot, until: nil)
         let scan = ExtentScan(of: image, snapshot.map { .hasChanged(since: $0.id) } ?? .hasData, in: ranges)
         var isSame = true
         while isSame, let found = try await scan.next() { isSame = found.isEmpty }

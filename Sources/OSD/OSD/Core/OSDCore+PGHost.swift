@@ -154,9 +154,9 @@ extension OSDCore: PGHost {
         // The smallest key after `after` is `after` plus a zero byte.
         let from = after.isEmpty ? prefix : max(Bytes(after.array + [0]), prefix)
         let entries = readOrStop { () throws(StoreError) in
-            try environment.store.omap(object, from: from, limit: limit, bytes: PGLimits.omapPage)
+            try environment.store.omap(object, from: from, prefix: prefix, limit: limit, bytes: PGLimits.omapPage)
         }
-        return OmapPage((entries ?? []).filter { $0.key.array.starts(with: prefix.array) }, limit: limit)
+        return OmapPage(entries ?? [], limit: limit)
     }
 
     public func omapSize(of object: ObjectID, limit: Int) -> Int {

@@ -20,12 +20,12 @@ extension ObjectStore {
     }
 
     /// Up to `limit` entries of the object's omap from key `from` on, in order. Stops after the entry that brings the
-    /// total size to `bytes`.
+    /// total size to `bytes`, and after the last key that begins with `prefix`.
     public func omap(
-        _ object: ObjectID, from: Bytes = .empty, limit: Int, bytes: Int = .max
+        _ object: ObjectID, from: Bytes = .empty, prefix: Bytes = .empty, limit: Int, bytes: Int = .max
     ) throws(StoreError) -> [KeyValue] {
         guard let record = try workingSet.loadObject(object).record, record.mayHaveOmap else { return [] }
-        let end = StoreKeys.end(ofPrefix: StoreKeys.omap(record.number, .empty))
+        let end = StoreKeys.end(ofPrefix: StoreKeys.omap(record.number, prefix))
         return try metadata.entries(
             from: StoreKeys.omap(record.number, from), to: end, prefix: StoreKeys.omapPrefixLength, limit: limit,
             bytes: bytes)
