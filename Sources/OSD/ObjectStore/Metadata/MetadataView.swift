@@ -138,7 +138,10 @@ final class MetadataView<Keys: KeyValueStore> {
     ) throws(StoreError) -> [KeyValue] {
         var result: [KeyValue] = []
         var size = 0
+        let objectKeys = scanned.objects
         guard limit > 0, lower < upper else { return [] }
+        // Only the store's own jobs read objects this way. They run at any time, so their keys do not count.
+        defer { scanned.objects = objectKeys }
         try scan(from: lower, to: upper) { key, value in
             result.append(KeyValue(key[prefix..<key.count], value))
             size += key.count - prefix + value.count
@@ -307,15 +310,10 @@ final class MetadataView<Keys: KeyValueStore> {
         }
     }
 
-    /// The versions of an object, oldest first. They do not count as scanned, because the store's own jobs ask for them
-    /// at any time.
+    /// The versions of an object, oldest first.
     func listVersions(of id: ObjectID) throws(StoreError) -> [ObjectID] {
         let (lower, upper) = (StoreKeys.object(id.at(SnapID(0))), StoreKeys.object(id.at(SnapID(.max))))
-        var versions: [ObjectID] = []
-        try scanWithoutCounting(from: lower, to: Bytes(upper.array + [0])) { key, _ in
-            versions.append(id.at(SnapID(key[lower.count - 8..<key.count].array.reduce(0) { $0 << 8 | UInt64($1) })))
-            return true
-        }
-        return versions
+        let found = try entries(from: lower, to: Bytes(upper.array + [0]), prefix: lower.count - 8, limit: .max)
+        return found.map { entry in id.at(SnapID(entry.key.array.reduce(0) { $0 << 8 | UInt64($1) })) }
     }
 }
