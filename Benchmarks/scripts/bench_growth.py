@@ -7,7 +7,7 @@ import sys
 from collections import Counter
 
 from harness.cluster import Cluster
-from harness.growth.comparison import Costs, enlarged, excesses, is_linear, measure
+from harness.growth.comparison import Costs, degree, enlarged, excesses, measure
 from harness.growth.counts import COUNTS
 from harness.growth.scene import AXES, Scene, Sizes
 from harness.growth.table import FULL, Row
@@ -32,7 +32,7 @@ def cell(row: Row, axis: str, small: Costs, large: Costs) -> str:
     """The largest ratio of the counts that should stay the same. In brackets, that of the counts that may grow."""
 
     def largest(linear: bool) -> float:
-        counts = [count for count in COUNTS if is_linear(row, axis, count) == linear]
+        counts = [count for count in COUNTS if degree(row, axis, count) == linear]
         return max((large[row][count] / max(small[row][count], 1) for count in counts), default=0)
 
     return f"({largest(True):.1f})" if axis in row.linear else f"{largest(False):.1f}"

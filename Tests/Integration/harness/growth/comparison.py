@@ -34,9 +34,9 @@ def measure(scene: Scene, steps: list[Row | Work]) -> Costs:
     return costs
 
 
-def is_linear(row: Row, axis: str, count: str) -> bool:
-    """Whoever uses an image reads its header, which has a key for each snapshot."""
-    return axis in row.linear or (axis, count) == (SNAPSHOTS, OMAP_KEYS)
+def degree(row: Row, axis: str, count: str) -> int:
+    """0 for a constant, 1 for a linear count. Each step reads the image's header, which has a key for each snapshot."""
+    return (axis in row.linear) + ((axis, count) == (SNAPSHOTS, OMAP_KEYS))
 
 
 def excesses(small: Costs, large: Costs, axis: str) -> list[str]:
@@ -44,7 +44,7 @@ def excesses(small: Costs, large: Costs, axis: str) -> list[str]:
     lines = []
     for row in small:
         for count in COUNTS:
-            limit = LIMIT * (FACTOR if is_linear(row, axis, count) else 1)
+            limit = LIMIT * FACTOR ** degree(row, axis, count)
             slack = POLLING_SLACK if row.polls and count in (REQUESTS, OMAP_KEYS) else SLACK
             if large[row][count] > limit * small[row][count] + slack:
                 lines.append(f"{row.name}: {small[row][count]} and {large[row][count]} {count} along the {axis}")
