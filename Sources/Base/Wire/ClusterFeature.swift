@@ -115,6 +115,10 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     case pagedBackups = "a backup in format 2"
     /// Headers list the ranges whose objects were given up.
     case lostRanges = "a record of lost ranges"
+    /// The encryption setting of a bucket may block types of encryption, and need not have a default.
+    case blockedEncryptionTypes = "BlockedEncryptionTypes"
+    /// An inode records several of its hard links.
+    case recordedLinks = "the record of hard links"
 
     /// The level that introduces the feature.
     package var level: FormatLevel { FormatLevel(rawValue: levelNumber) }
@@ -141,7 +145,8 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
             .stretchMode, .parentCache, .compression, .dashboard, .webhook:
             11
         case .attachmentOptions, .rollbackIndex, .sharedDeviceSessions, .brokenLinks, .spaceCounts, .reclaimedParents,
-            .imageIndex, .smallIncrements, .droppedEpochs, .changeHistory, .pagedBackups, .lostRanges:
+            .imageIndex, .smallIncrements, .droppedEpochs, .changeHistory, .pagedBackups, .lostRanges,
+            .blockedEncryptionTypes, .recordedLinks:
             12
         }
     }
