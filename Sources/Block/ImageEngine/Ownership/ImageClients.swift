@@ -90,7 +90,7 @@ package struct ImageClients: Sendable {
     }
 
     /// Notifies all watchers, by default to reread the header, and returns which of them replied.
-    func notify(
+    package func notify(
         _ id: String, _ name: Name, _ payload: Bytes = ImageNaming.headerChanged, milliseconds: Int
     ) async throws(RBDError) -> NotifyResult {
         let notice = ObjectOperation.notify(payload: payload, timeoutMilliseconds: UInt32(milliseconds))

@@ -80,6 +80,7 @@ extension PoolMirror {
             }
         }
         guard due <= now else { return due }
+        try await CephWriters(store).awaitAnswers(for: members.map(\.info))
         try await takeRound(of: members, in: group)
         return nil
     }

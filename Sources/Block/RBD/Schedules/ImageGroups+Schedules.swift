@@ -22,10 +22,14 @@ extension ImageGroups {
         let own = ImageSnapshot.name(for: scheduledTime)
         var failure: RBDError?
         var isDue = try await !snapshots(ofID: id).contains { $0.name == own && $0.isComplete }
+        var owned: [ImageInfo] = []
         for member in try await members(ofID: id) where isDue {
-            isDue = try await store.header(of: member.id, name)?.takesSnapshots ?? true
+            guard let header = try await store.header(of: member.id, name) else { continue }
+            isDue = header.takesSnapshots
+            if header.hasExclusiveLock { owned.append(ImageInfo(name: name, id: member.id, header: header)) }
         }
         if isDue {
+            try await CephWriters(store).awaitAnswers(for: owned)
             failure = try await ScheduledJob.takeSnapshot { () throws(RBDError) in
                 try await createSnapshot(own, of: name, for: scheduledTime)
             } makingRoom: { () throws(RBDError) in

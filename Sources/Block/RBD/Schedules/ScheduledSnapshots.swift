@@ -32,6 +32,8 @@ package struct ScheduledSnapshots: Sendable {
         if let same, same.isBeingRemoved { try await ImageSnapshots(store).deleteSnapshot(same, info) }
         // The snapshots of a copy come from the primary.
         if same?.isBeingRemoved ?? true, info.header.takesSnapshots {
+            // An ordinary snapshot blocklists only a silent owner.
+            if info.header.hasExclusiveLock { try await CephWriters(store).awaitAnswers(for: [info]) }
             failure = try await ScheduledJob.takeSnapshot { () throws(RBDError) in
                 try await ImageSnapshots(store).makeSnapshot(own, of: name, by: run.mark)
             } makingRoom: { () throws(RBDError) in
