@@ -22,6 +22,10 @@ package enum BackupKeyFile {
         let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw LocalFile.failure(path) }
         close(descriptor)
-        try LocalFile.replace(Bytes(key + "\n"), at: path, mode: 0o600)
+        do { try LocalFile.replace(Bytes(key + "\n"), at: path, mode: 0o600) } catch {
+            // A repeated command would take the empty file for an existing key.
+            unlink(path)
+            throw error
+        }
     }
 }
