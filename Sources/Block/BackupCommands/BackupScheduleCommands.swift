@@ -1,5 +1,6 @@
 import ArgumentParser
 import BackupScheduling
+import Backups
 import CommandSupport
 import Glibc
 import ImageCommands
@@ -66,6 +67,7 @@ struct BackupScheduleCommand: ScheduleCommand {
             guard keepRemoved == nil || record.subject == nil else {
                 throw CommandError(errno: EINVAL, "--keep-removed is for the schedule of a pool: leave it out")
             }
+            if record.subject == nil { try await Backups.requireOwnImages(ifUsed: scope.poolSpec, in: cluster) }
             // Monitors of earlier releases would drop these fields.
             if keepRemoved ?? verify != nil, let refusal = try await cluster.map().level.refusal(of: .poolBackups) {
                 throw CommandError(errno: EOPNOTSUPP, refusal)

@@ -22,11 +22,13 @@ struct BackupTargetCommand: AsyncParsableCommand {
         @Option(
             help: ArgumentHelp(
                 """
-                A file with the access key and the secret key: that of the AWS tools, s3cmd or rclone, KEY=VALUE lines, \
-                or the output of `nacre s3 user create`; - for standard input.
+                A file with the access key and the secret key: that of the AWS tools, s3cmd, rclone, mc or s3fs, \
+                KEY=VALUE lines, or the output of `nacre s3 user create`; - for standard input.
                 """, valueName: "file"))
         var credentials: String?
-        @Option(help: ArgumentHelp("The section of that file. Default: AWS_PROFILE, or default.", valueName: "name"))
+        @Option(
+            help: ArgumentHelp(
+                "The section or alias in that file. Default: AWS_PROFILE, or default.", valueName: "name"))
         var profile: String?
         @Option(
             help: ArgumentHelp(
@@ -57,7 +59,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
                     errno: EINVAL,
                     "\(target.location) is a directory: leave out --endpoint, --region, --credentials and --ca-file")
             }
-            let file = try credentials.map { try CredentialsFile(path: $0, profile: profile) }
+            let file = try credentials.map { try CredentialsFile(path: $0, profile: profile, for: target.location) }
             if let file { (target.accessKey, target.secretKey) = (file.accessKey, file.secretKey) }
             target.endpoint = endpoint ?? target.endpoint ?? file?.endpoint
             target.region = region ?? target.region ?? file?.region
@@ -128,7 +130,11 @@ struct BackupTargetCommand: AsyncParsableCommand {
                 if isNewKey, let keyFile, let key = target.encryptionKey {
                     try BackupKeyFile.create(keyFile, with: key)
                 }
-                do { try await target.probe() } catch let error as BackupError where error.kind == .wrongKey {
+                // Print a new key before anything depends on it. If printing fails, the program exits.
+                let printedKey = isNewKey && keyFile == nil ? target.encryptionKey : nil
+                do {
+                    try await target.probe { if let printedKey { show($0, key: printedKey) } }
+                } catch let error as BackupError where error.kind == .wrongKey {
                     // Delete the unused new key, so that nobody mistakes it for the target's key.
                     if isNewKey, let keyFile { unlink(keyFile) }
                     throw error
@@ -137,16 +143,19 @@ struct BackupTargetCommand: AsyncParsableCommand {
                 {
                     throw BackupError(errno: error.errno, "\(error). If you only want to restore, add --read-only")
                 }
-                // Print the key first, in case the monitors' reply is lost.
-                let added = AddedTargetReport(
-                    target: BackupTargetReport(target), key: isNewKey && keyFile == nil ? target.encryptionKey : nil)
-                clientOptions.output.show(added, as: XMLNames("target")) { added in
-                    added.key.map {
-                        "This is the key of '\(name)'. Keep it outside the cluster: a restore needs it.\n\($0)"
-                    } ?? ""
-                }
+                if printedKey == nil { show(target, key: nil) }
                 try await monitors.send("backup target add", arguments, input: target.json())
                 warnOfOwner(target)
+            }
+        }
+
+        private func show(_ target: BackupTargetRecord, key: String?) {
+            let added = AddedTargetReport(target: BackupTargetReport(target), key: key)
+            clientOptions.output.show(added, as: XMLNames("target")) { added in
+                added.key.map {
+                    "This is the key of '\(name)'. Keep it outside the cluster: a restore needs it.\n\($0)"
+                }
+                    ?? ""
             }
         }
 
@@ -269,8 +278,13 @@ struct BackupTargetCommand: AsyncParsableCommand {
 
 extension BackupTargetRecord {
     /// Checks that the target can be used, and records its bucket's versioning and retention.
-    fileprivate mutating func probe() async throws {
-        let found = try await BackupTarget.probe(try TargetSettings(self))
-        (isVersioned, retentionSeconds) = (found.isVersioned, found.retentionSeconds)
+    fileprivate mutating func probe(beforeWriting: (Self) -> Void = { _ in }) async throws {
+        self = with(try await BackupTarget.probe(try TargetSettings(self)) { beforeWriting(with($0)) })
+    }
+
+    private func with(_ protection: Protection) -> Self {
+        var target = self
+        (target.isVersioned, target.retentionSeconds) = (protection.isVersioned, protection.retentionSeconds)
+        return target
     }
 }

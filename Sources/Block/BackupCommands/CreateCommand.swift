@@ -39,7 +39,7 @@ struct CreateCommand: BackupSubcommand {
             do {
                 let target = try await connection.openTarget(to)
                 try await target.requireWritable()
-                backups = Backups(connection.cluster, target)
+                backups = Backups(connection.cluster, target) { Notice.printMessage($0) }
             } catch let error as BackupError {
                 throw error.withContext(scope.subject)
             }

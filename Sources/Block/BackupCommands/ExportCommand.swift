@@ -22,7 +22,7 @@ struct ExportCommand: BackupSubcommand {
     @OptionGroup var selector: BackupSelector
     @Flag(
         help:
-            "Write zeros for blocks that are damaged or missing, and name them. The file stays, but the command fails.")
+            "Write zeros for blocks that cannot be read, and name them. The file stays, but the command fails.")
     var skipDamaged = false
     @OptionGroup var progress: ProgressOptions
     @OptionGroup var clientOptions: ClientOptions
@@ -31,6 +31,7 @@ struct ExportCommand: BackupSubcommand {
         let image = try ImageSpec(withoutSnapshot: spec)
         let (target, catalog) = try await source.openAndReadCatalog(for: .image(image), clientOptions)
         let backup = try catalog.backup(of: Name(image.description), name: selector.at, id: selector.imageId)
+        selector.printNewerBackups(than: [backup], in: catalog)
         let skipped = try await progress.runWithResult(of: "Exporting backup") { [file, skipDamaged] report in
             let output = try OutputFile(file)
             var skipped: [BackupError] = []

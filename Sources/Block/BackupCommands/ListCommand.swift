@@ -15,7 +15,7 @@ struct ListCommand: BackupSubcommand {
     @OptionGroup var clientOptions: ClientOptions
 
     func perform() async throws {
-        let catalog = try await source.open(clientOptions).catalog()
+        let catalog = try await source.open(clientOptions).settledCatalog()
         let selected = catalog.matching(
             image: try spec.map { try .init(ofImage: $0) }, name: selector.at, id: selector.imageId)
         clientOptions.output.show(

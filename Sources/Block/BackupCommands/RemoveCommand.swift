@@ -29,7 +29,7 @@ struct RemoveCommand: BackupSubcommand {
         try await clientOptions.withCluster { connection in
             let target = try await connection.openTarget(target)
             try await target.requireWritable()
-            let catalog = try await target.catalog()
+            let catalog = try await target.settledCatalog()
             let selected: BackupCatalog
             do { selected = try catalog.backupsOfOneImage(image, name: name, id: selector.imageId) } catch let error
                 as BackupError

@@ -51,6 +51,7 @@ struct RestoreCommand: BackupSubcommand {
         let (target, catalog) = try await source.openAndReadCatalog(for: scope, clientOptions)
         let plan = try makePlan(scope, catalog)
         if plan.images.isEmpty { return try fail(with: plan.failures) }
+        if !isPool { selector.printNewerBackups(than: plan.images.map(\.backup), in: catalog) }
         // Report these errors now, because restoring the other images may take hours.
         for error in plan.failures { Notice.printMessage(error.description) }
         var result = RestoreResult()

@@ -20,7 +20,7 @@ struct SourceOptions: ParsableArguments {
     @Option(help: "For s3://: the region. Default: us-east-1.") var region: String?
     @Option(help: ArgumentHelp("For s3://: a file with the access key and the secret key.", valueName: "file"))
     var credentials: String?
-    @Option(help: ArgumentHelp("For s3://: the section of that file.", valueName: "name")) var profile: String?
+    @Option(help: ArgumentHelp("For s3://: the section or alias in that file.", valueName: "name")) var profile: String?
     @Option(help: ArgumentHelp("For s3://: the CAs that sign the server's certificate, as PEM.", valueName: "file"))
     var caFile: String?
     @Option(help: ArgumentHelp("For a location: a file with the key of its encrypted backups.", valueName: "file"))
@@ -42,7 +42,7 @@ struct SourceOptions: ParsableArguments {
         }
         if !target.contains("://") { try rejectIfGiven(ofS3, "'\(target)' is a directory: leave it out") }
         var settings = TargetSettings(name: target, location: target)
-        let file = try credentials.map { try CredentialsFile(path: $0, profile: profile) }
+        let file = try credentials.map { try CredentialsFile(path: $0, profile: profile, for: target) }
         (settings.endpoint, settings.region) = (endpoint ?? file?.endpoint, region ?? file?.region)
         settings.credentials = file.map { S3Credentials(accessKey: $0.accessKey, secretKey: $0.secretKey) }
         settings.certificate = try caFile.map {
@@ -59,7 +59,7 @@ struct SourceOptions: ParsableArguments {
     ) {
         do {
             let target = try await open(clientOptions)
-            return (target, try await target.catalog())
+            return (target, try await target.settledCatalog())
         } catch let error as BackupError {
             throw error.withContext(scope.subject)
         }
@@ -88,6 +88,11 @@ struct BackupSelector: ParsableArguments {
             return found
         }
         throw catalog.missing(image.map { "'\($0)'" } ?? "any image", name: at, id: imageId)
+    }
+
+    /// Says so if no backup was named, and an image has newer backups than the chosen one.
+    func printNewerBackups(than chosen: [StoredBackup], in catalog: BackupCatalog) {
+        for notice in chosen.compactMap(catalog.noticeOfNewerBackup) where at == nil { Notice.printMessage(notice) }
     }
 }
 

@@ -20,7 +20,7 @@ struct VerifyCommand: BackupSubcommand {
 
     func perform() async throws {
         let target = try await source.open(clientOptions)
-        let catalog = try await target.catalog()
+        let catalog = try await target.settledCatalog()
         let selected = try selector.matchingBackups(in: catalog, image: spec)
         // An empty target is an error, because its path may be mistyped.
         if selected.backups.isEmpty, selected.damaged.isEmpty { throw catalog.missing("any image", name: nil, id: nil) }

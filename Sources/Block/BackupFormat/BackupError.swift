@@ -11,6 +11,8 @@ package struct BackupError: Error, Hashable, Sendable, CustomStringConvertible {
         case wrongKey
         /// The object is in an archive storage class, and must be thawed before it can be read.
         case archived
+        /// The target refuses a request for one object or folder, for example because of its permissions.
+        case refused
         case other
     }
 
@@ -24,12 +26,17 @@ package struct BackupError: Error, Hashable, Sendable, CustomStringConvertible {
 
     package var isUnavailable: Bool { kind == .unavailable }
 
+    /// True if an object cannot be read, although others may be.
+    package var isOfOneObject: Bool { [.damaged, .archived, .refused].contains(kind) }
+
+    package var isFull: Bool { errno == ENOSPC || errno == EDQUOT }
+
     package static func invalid(_ text: String) -> BackupError { BackupError(errno: EINVAL, text) }
     static func damaged(_ text: String) -> BackupError { BackupError(errno: EIO, text, kind: .damaged) }
 
-    /// Returns damage as a failure. Throws only if the target itself fails.
+    /// Returns the error of a single object as a failure. Throws only if the target itself fails.
     static func catchingDamage<Value>(_ read: () async throws -> Value) async throws -> Result<Value, BackupError> {
-        do { return .success(try await read()) } catch let error as BackupError where error.kind == .damaged {
+        do { return .success(try await read()) } catch let error as BackupError where error.isOfOneObject {
             return .failure(error)
         }
     }

@@ -30,6 +30,8 @@ package enum BackupLimits {
     static let findingSeconds: UInt64 = 7 * 86_400
     /// The timeout of one operation on a directory target.
     static let directoryTime = Duration.seconds(120)
+    /// How long readers wait for the commit of a manifest.
+    static let commitTime = Duration.seconds(5)
     /// How long a cancelled attempt spends on deleting its blocks.
     static let discardTime = Duration.seconds(2)
 }

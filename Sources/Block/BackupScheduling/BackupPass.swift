@@ -93,7 +93,7 @@ struct BackupPass: Sendable {
             let opened = try await BackupTarget.open(try TargetSettings(record))
             try await opened.requireWritable()
             onEvent(.targetOpened(problem: nil))
-            return Backups(cluster, opened)
+            return Backups(cluster, opened, onWait: log)
         } catch {
             if !Task.isCancelled { onEvent(.targetOpened(problem: "\(error)")) }
             return nil

@@ -35,6 +35,9 @@ extension Backups {
         if let name { try Self.validateBackupName(name) }
         try await requireBackupSupport()
         var found = try await Self.images(in: scope, of: cluster, for: target.name)
+        if case .pool(let poolSpec) = scope, found.isEmpty {
+            try await Self.requireOwnImages(ifUsed: poolSpec, in: cluster)
+        }
         let copies = found.filter { (try? $0.image.get())?.info.header.mirror?.role ?? .primary != .primary }.map(
             \.spec)
         if case .pool = scope, copies.count < found.count {
@@ -200,6 +203,7 @@ extension Backups {
     }
 
     private func takeSnapshots(of members: [ClusterImage], _ token: String) async throws -> [ImageSnapshot] {
+        try await CephWriters(members[0].images.store).awaitAnswers(for: members.map(\.info), onWait: onWait)
         var infos: [ImageInfo] = []
         for member in members { infos.append(try await member.readCurrentInfo()) }
         return try await AtomicSnapshots(members[0].images.store).takeSealedSnapshots(
@@ -230,7 +234,7 @@ extension Backups {
                     isDone: { job.matches($0) && (job.group == nil || $0.token == token) },
                     progress: job.reportProgress, sent: { result.bytesSent += UInt64($0) })
             }
-            do { return try await upload() } catch let error as BackupError where error.errno == ENOSPC {
+            do { return try await upload() } catch let error as BackupError where error.isFull {
                 guard (try? await abandonUnfinishedOfRemovedImages()) == true else { throw error }
                 return try await upload()
             }

@@ -81,7 +81,7 @@ extension Backups {
                 try await restore(restoration, dataPool: dataPool) { done, _ in
                     progress?((before + done) << 20, total << 20)
                 }
-            } catch let error as BackupError where error.kind == .damaged || error.kind == .archived {
+            } catch let error as BackupError where error.isOfOneObject {
                 result.failures[restoration.backup] = error
             } catch  where skipsConflicts && !Task.isCancelled {
                 result.failures[restoration.backup] =

@@ -28,8 +28,12 @@ package struct PruneResult: Sendable {
 package struct Backups: Sendable {
     let cluster: Cluster
     let target: BackupTarget
+    /// Receives the reason for a long wait.
+    let onWait: @Sendable (String) -> Void
 
-    package init(_ cluster: Cluster, _ target: BackupTarget) { (self.cluster, self.target) = (cluster, target) }
+    package init(_ cluster: Cluster, _ target: BackupTarget, onWait: @escaping @Sendable (String) -> Void = { _ in }) {
+        (self.cluster, self.target, self.onWait) = (cluster, target, onWait)
+    }
 
     /// Removes the schedule's backups that have expired under `keep`, and then collects garbage. Always keeps each
     /// image's newest backup, and its newest backup at or before the time `sparing`. One image's failure does not stop
@@ -136,6 +140,29 @@ package struct Backups: Sendable {
             let namespaces = try await Namespaces(pool: try await cluster.pool(poolSpec)).list()
             return [poolSpec] + namespaces.map { PoolSpec(pool: poolSpec.pool, namespace: $0) }
         }
+    }
+
+    /// Throws if a pool has no images of its own, but holds data that its backups would seem to cover.
+    package static func requireOwnImages(ifUsed poolSpec: PoolSpec, in cluster: Cluster) async throws {
+        let pools = try await cluster.pools()
+        guard let pool = pools.first(where: { $0.name == poolSpec.pool }) else { return }
+        for part in try await poolSpecs(of: .pool(poolSpec), in: cluster) {
+            guard try await cluster.images(in: part).list().isEmpty else { return }
+        }
+        for other in pools where other.id != pool.id {
+            // The key may not allow other pools.
+            let found = try? await images(in: .pool(PoolSpec(pool: other.name)), of: cluster, for: "")
+            guard let user = found?.first(where: { (try? $0.image.get())?.info.header.dataPool == pool.id }) else {
+                continue
+            }
+            throw BackupError.invalid(
+                "pool '\(poolSpec)' has no images, but the data of images such as '\(user.spec)': give --pool \(other.name)"
+            )
+        }
+        guard ["cephfs", "s3"].contains(pool.application) else { return }
+        throw BackupError.invalid(
+            "pool '\(poolSpec)' holds files or buckets, and backups cover only images: copy its data with another program"
+        )
     }
 
     /// Throws unless all daemons support backup records and hidden snapshots.

@@ -105,6 +105,9 @@ struct BackupFixture: Sendable {
     /// Nil for the format without pages and patches.
     var fanOut: Int?
     var blockBytes = ModelImage.blockBytes
+    var imageName = Self.image
+    /// Runs instead of each pause.
+    var duringPause: @Sendable () -> Void = {}
 
     init(seed: UInt64, key: BackupKey? = nil, fanOut: Int? = 2) async throws {
         (facts, self.key, self.fanOut) = (Shared(Facts(random: Seeded(seed: seed))), key, fanOut)
@@ -124,6 +127,7 @@ struct BackupFixture: Sendable {
         var environment = BackupTarget.Environment()
         (environment.width, environment.blockBytes) = (1, blockBytes)
         environment.fanOut = fanOut ?? environment.fanOut
+        environment.pause = { _ in duringPause() }
         environment.now = { facts.value.now }
         environment.random = { facts.change { $0.random.next() } }
         return try BackupTarget(
@@ -148,7 +152,7 @@ struct BackupFixture: Sendable {
         }
         let access = ModelAccess(image: image, scheduler: scheduler, token: name.text, size: UInt64(content.count))
         var subject = BackupSubject(
-            name: name, time: facts.value.now, image: .init(name: Self.image, size: access.size))
+            name: name, time: facts.value.now, image: .init(name: imageName, size: access.size))
         subject.token = name.text
         let written = try await ImageBackups(of: access, at: try target(scheduler)).write(
             subject, from: access, isPaged: fanOut != nil, isDone: { $0.name == name })

@@ -1,5 +1,6 @@
 import BackupFormat
 import Conditions
+import Glibc
 import Synchronization
 import Wire
 
@@ -20,6 +21,12 @@ struct Files: Sendable {
     /// True for a server that does not know If-None-Match.
     var ignoresCondition = false
     var locked: Set<String> = []
+    /// The errors of names that cannot be read or listed.
+    var refused: [String: BackupError] = [:]
+    /// No commit can be created while the target has this many objects.
+    var capacity = Int.max
+    /// How often each name was read.
+    var reads: [String: Int] = [:]
 
     mutating func set(_ name: String, _ bytes: Bytes?) {
         unsynced.append((name, contents[name]))
@@ -56,13 +63,18 @@ struct MemoryStore: BackupStore {
     }
 
     func read(_ name: String, first count: Int) async throws -> Bytes? {
-        try await step { $0.contents[name].map { $0[0..<min(count, $0.count)] } }
+        if let error = files.value.refused[name] { throw error }
+        return try await step { files in
+            files.reads[name, default: 0] += 1
+            return files.contents[name].map { $0[0..<min(count, $0.count)] }
+        }
     }
 
     func write(_ bytes: Bytes, as name: String) async throws { try await step { $0.set(name, bytes) } }
 
     func createExclusively(_ name: String, with bytes: Bytes) async throws -> Bool {
-        try await step { files in
+        guard files.value.contents.count < files.value.capacity else { throw BackupError(errno: EDQUOT, "full") }
+        return try await step { files in
             guard files.contents[name] == nil || files.ignoresCondition else { return false }
             files.contents[name] = bytes
             return true
@@ -70,6 +82,7 @@ struct MemoryStore: BackupStore {
     }
 
     func list(_ folder: String) async throws -> [String] {
+        if let error = files.value.refused[folder] { throw error }
         let start = folder.isEmpty ? "" : folder + "/"
         return try await step { files in
             let inside = files.contents.keys.filter { $0.hasPrefix(start) }

@@ -97,6 +97,15 @@ import Wire
         try await fixture.checkNothingIsLeft("")
     }
 
+    @Test func retentionReadsAnUnchangedPageOnce() async throws {
+        let fixture = try await fixture()
+        for value: UInt8 in 0..<3 { try await fixture.backUp { $0.content[0] = value } }
+        fixture.files.change { $0.reads = [:] }
+        #expect(try await fixture.prune().removed.count == 3)
+        let reads = fixture.files.value.reads.filter { $0.key.contains("/blocks/0000000001.") }
+        #expect(reads.count == 15 + 3 && Set(reads.values) == [1])
+    }
+
     @Test func skippingADamagedPageLosesOnlyItsBlocks() async throws {
         let fixture = try await fixture(), target = try fixture.target()
         try damagePage(fixture)

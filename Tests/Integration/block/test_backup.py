@@ -5,6 +5,8 @@ import os
 import random
 import secrets
 import signal
+import subprocess
+import sys
 import time
 
 import pytest
@@ -412,6 +414,81 @@ def test_full_and_unmounted_share(images, add_target, workspace):
         line = target.backup.error(*command, status=errno.ENOENT)
         assert target.spec("db") in line and "mount its share" in line
     assert list(share.iterdir()) == []
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="mounts a file system")
+def test_only_backup_is_removed_from_a_full_share(images, add_target, workspace):
+    share, run = workspace / "share", Command(workspace)
+    share.mkdir()
+    run("mount", "-t", "tmpfs", "-o", "size=3m", "share", share)
+    workspace.callback(run.attempt, "umount", "--lazy", share)
+    target = add_target(share)
+    images.create("db", "2M", random_bytes(2 * MIB))
+    target.create("db", "first")
+    run.refused("dd", "if=/dev/zero", f"of={share}/filler", "bs=4k")
+    target.remove("db", "first")
+    assert target.files("blocks") == []
+
+
+@pytest.mark.waits
+def test_older_state_is_not_restored_in_silence(images, target):
+    images.create("a", "1M", random_bytes(KIB))
+    target.create("a", "first")
+    images.rbd("rename", "a", "b")
+    for name in "second", "third":
+        target.create("b", name)
+    for command, *rest in ["restore"], ["export", "disk"]:
+        result = target.backup.attempt(command, target.name, target.spec("a"), *rest)
+        assert result.returncode == 0 and f"has newer backups as '{target.spec('b')}'" in result.stderr
+    target.files("commits")[-1].unlink()
+    for command in ["restore", target.name, target.spec("b"), "--as", "copy"], ["verify", target.name]:
+        line = target.backup.refused(*command, status=errno.EIO)
+        assert "'third'" in line and "its commit is missing" in line
+
+
+def test_pool_with_only_the_data_of_images_is_refused(images, second_pool, target):
+    options = ("--pool", second_pool, "--to", target.name)
+    assert "no images" in target.backup("create", *options)
+    images.rbd("create", "--size", "1M", "--data-pool", second_pool, "db")
+    for command in ["create"], ["schedule", "add", "1d", "--keep", 1]:
+        assert f"--pool {images.pool}" in target.backup.error(*command, *options, status=errno.EINVAL)
+    images.rbd("rm", "db")
+
+
+def test_key_that_cannot_be_printed_is_not_used(images, add_target, workspace):
+    add = ("backup", "target", "add", "unprinted", workspace / "share", "--encrypt")
+    Command(workspace, "sh", "-c", '"$@" >/dev/full', "sh", *images.nacre.words, env=images.nacre.env).refused(*add)
+    assert list((workspace / "share").iterdir()) == []
+    add_target(workspace / "share", "--encrypt")
+
+
+WRITER = """
+import sys, rados, rbd
+with rados.Rados(conffile="") as cluster, rbd.Image(cluster.open_ioctx(sys.argv[1]), "db") as image:
+    for byte in b"1", b"2":
+        image.write(byte * 4096, 0)
+        image.flush()
+        print("written", byte.decode(), flush=True)
+        sys.stdin.readline()
+"""
+
+
+@pytest.mark.waits
+@pytest.mark.parametrize("options", [[], ["--image-shared"]], ids=["exclusive", "shared"])
+def test_backup_waits_for_a_stopped_client_of_ceph(images, ceph, target, options):
+    images.rbd("create", "--size", "1M", "db", *options)
+    writer = ceph.run.spawn("writer", sys.executable, "-c", WRITER, images.pool, stdin=subprocess.PIPE)
+    writer.wait_for_output("written 1")
+    before = images.nacre("osd", "blocklist", "ls")
+    writer.freeze()
+    backup = target.backup.spawn("create", "create", target.spec("db"), "--to", target.name, "--as", "first")
+    backup.wait_for_output("does not answer")
+    wait_until("its watch has expired", lambda: not images.rbd.json("status", "db")["watchers"])
+    writer.resume()
+    assert backup.wait() == 0 and images.nacre("osd", "blocklist", "ls") == before
+    writer.child.stdin.close()
+    assert writer.wait() == 0
+    assert target.content("db", "first")[:4096] == b"1" * 4096 and content(images, "db")[:4096] == b"2" * 4096
 
 
 def test_bad_arguments(images, target):

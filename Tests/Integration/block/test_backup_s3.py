@@ -145,6 +145,22 @@ def test_incomplete_listing_and_archived_blocks(gateway, images, add_target, wor
 
 
 @pytest.mark.long
+def test_refused_object_costs_only_what_needs_it(gateway, images, add_target, workspace):
+    relay = Relay(workspace, gateway.address)
+    target = add_target(f"s3://{new_bucket(gateway)}", *s3_options(workspace, relay.url, gateway.key))
+    for name in "db", "other":
+        images.create(name, "1M", random_bytes(MIB, name))
+    chain = [target.create(name, "first") for name in ("db", "other")][1]["chain"]
+    for answer in (403, "AccessDenied"), (400, "KMS.DisabledException"), (403, "InvalidObjectState"):
+        relay.fault = lambda request, answer=answer: answer if f"{chain}/manifests/" in request.path else None
+        assert_same(target.content("db", "first"), random_bytes(MIB, "db"))
+        relay.fault = lambda request, answer=answer: answer if f"{chain}/blocks/" in request.path else None
+        assert "1 of 2" in target.backup.refused("verify", target.name)
+        export = ("export", target.name, target.spec("other"), answer[1], "--skip-damaged")
+        assert f"{MIB} zeros at offset 0" in target.backup.error(*export)
+
+
+@pytest.mark.long
 def test_certificate_is_checked(gateway, images, add_target, workspace):
     subject = ("-subj", "/CN=backups", "-addext", "subjectAltName=IP:127.0.0.1")
     key = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "key.pem")

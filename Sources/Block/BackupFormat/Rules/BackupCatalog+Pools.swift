@@ -29,11 +29,12 @@ extension BackupCatalog {
         guard !found.backups.isEmpty else { throw missing("an image in '\(poolSpec)'", name: name, id: id) }
         var selection = found.selectNewest(checksNewerDamage: name == nil, id: id)
         for image in own.imagesOutside(found) { selection.failures.append(missing("'\(image)'", name: name, id: id)) }
-        selection.failures += unattributedDamage
+        selection.failures += unattributedDamage(in: poolSpec)
+        if name == nil { selection.notices += noticesOfMoves(of: selection.backups, from: poolSpec) }
         // If no name was given, an image that is missing from the newest run uses an older backup.
         if let run = name ?? own.runNames(of: poolSpec).first {
             let part = own.run(run), older = name == nil ? own.imagesOutside(part).count : 0
-            let named = name == nil ? unattributedDamage.count : selection.failures.count
+            let named = name == nil ? unattributedDamage(in: poolSpec).count : selection.failures.count
             if case let missingCount = part.missingCount(in: poolSpec) - older, missingCount > named {
                 selection.unlistedFailures = missingCount - named - 1
                 selection.failures.append(Self.incompleteRunError(missingCount, run, poolSpec))
@@ -65,10 +66,9 @@ extension BackupCatalog {
         for selected in selection.backups where wanted == Self.latestRun {
             try Self.requireNoFork(of: selected, among: byImage[selected.head.image.name] ?? [])
         }
-        let newest = Dictionary(backups.map { ($0.head.id, $0.head.image.name) }) { $1 }
-        for selected in selection.backups where wanted == Self.latestRun {
-            guard let now = newest[selected.head.id], now.dropping("\(poolSpec)/") == nil else { continue }
-            selection.notices.append("'\(selected.head.image.name)' has newer backups as '\(now)'")
+        if wanted == Self.latestRun {
+            selection.notices += noticesOfMoves(of: selection.backups, from: poolSpec)
+            selection.notices += selection.backups.compactMap(newerDamage)
         }
         let clusters = Set(found.backups.map(\.chain.clusterID))
         let previous = own.backups.filter { clusters.contains($0.chain.clusterID) && $0.head.time < time }.map(
@@ -98,15 +98,22 @@ extension BackupCatalog {
             }
         }
         if isCounted, isComplete(name) {
-            selection.notices += unattributedDamage.map { "outside this run, \($0)" }
+            selection.notices += unattributedDamage(in: poolSpec).map { "outside this run, \($0)" }
         } else {
-            selection.failures += unattributedDamage
+            selection.failures += unattributedDamage(in: poolSpec)
         }
         if case let missingCount = found.missingCount(in: poolSpec), missingCount > selection.failures.count {
             selection.unlistedFailures = missingCount - selection.failures.count - 1
             selection.failures.append(Self.incompleteRunError(missingCount, name, poolSpec))
         }
         return selection
+    }
+
+    /// Names the images that have newer backups outside the pool.
+    private func noticesOfMoves(of selected: [StoredBackup], from poolSpec: String) -> [String] {
+        var outside = self
+        outside.backups.removeAll { $0.head.image.name.dropping("\(poolSpec)/") != nil }
+        return selected.compactMap(outside.noticeOfNewerBackup)
     }
 
     /// Throws if another cluster has backed up an image with this name during the same period, for example after a test
@@ -169,9 +176,12 @@ extension BackupCatalog {
         return lastNames.filter { !names.contains($0.image) && !ids.contains($0.id ?? "") }.map(\.image)
     }
 
-    /// Errors for damaged backups of unknown images. Their manifests are unreadable, so they may belong to any pool.
-    private var unattributedDamage: [BackupError] {
-        damaged.filter { broken in !backups.contains { $0.chain.isOfSameImage(as: broken.chain) } }.map {
+    /// Errors for the images that have only damaged backups. One whose manifest is unreadable may belong to any pool.
+    private func unattributedDamage(in poolSpec: String) -> [BackupError] {
+        damaged.filter { broken in
+            !backups.contains { $0.chain.isOfSameImage(as: broken.chain) }
+                && broken.head.map { $0.image.name.dropping("\(poolSpec)/") != nil } ?? true
+        }.map {
             $0.error.withContext("backup '\($0.name)' of '\(image(of: $0))' is not restored")
         }
     }

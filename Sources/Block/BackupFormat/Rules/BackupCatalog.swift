@@ -1,5 +1,4 @@
 import Glibc
-import Tasks
 import Wire
 
 /// A backup at a target.
@@ -20,10 +19,10 @@ package struct DamagedBackup: Hashable, Sendable {
     package var number: UInt64
     package var error: BackupError
     /// Nil if the head is unreadable.
-    var ownName: Name?
+    var head: BackupHead?
 
     /// The name for commands. It is generated if the real name is unreadable.
-    package var name: Name { ownName ?? Name("\(Self.namePrefix)\(chain.id)-\(number)") }
+    package var name: Name { head?.name ?? Name("\(Self.namePrefix)\(chain.id)-\(number)") }
     package static let namePrefix = "damaged-"
 
     /// The health finding that reports this backup.
@@ -40,12 +39,15 @@ package struct BackupCatalog: Sendable {
     /// Sorted by id, and then oldest first.
     package var backups: [StoredBackup] = []
     package var damaged: [DamagedBackup] = []
+    /// The manifests after the last commit of their chain. See `BackupTarget.settledCatalog`.
+    var uncommitted: [DamagedBackup] = []
     /// The target's display name for messages.
     let label: String
 
-    /// The name of a damaged backup's image, taken from its readable backups; otherwise `unknown/IMAGE-ID`.
+    /// The name of a damaged backup's image, taken from its head or from readable backups; otherwise
+    /// `unknown/IMAGE-ID`.
     package func image(of backup: DamagedBackup) -> Name {
-        backups.last { $0.chain.isOfSameImage(as: backup.chain) }?.head.image.name
+        backup.head?.image.name ?? backups.last { $0.chain.isOfSameImage(as: backup.chain) }?.head.image.name
             ?? Name("unknown/\(backup.chain.imageID)")
     }
 
@@ -60,7 +62,8 @@ package struct BackupCatalog: Sendable {
         }
         found.damaged = damaged.filter { broken in
             (image == nil || self.image(of: broken) == image) && (name == nil || broken.name == name)
-                && (isNamed(broken.chain) || backups.contains { $0.chain.isOfSameImage(as: broken.chain) && hasID($0) })
+                && (isNamed(broken.chain) || broken.head?.id.hasPrefix(id ?? "") == true
+                    || backups.contains { $0.chain.isOfSameImage(as: broken.chain) && hasID($0) })
         }
         return found
     }
@@ -147,17 +150,44 @@ package struct BackupCatalog: Sendable {
     }
 
     private func requireNoNewerDamage(than backup: StoredBackup) throws {
-        for broken in damaged where broken.chain.isOfSameImage(as: backup.chain) {
+        guard let text = newerDamage(than: backup) else { return }
+        throw BackupError.damaged("\(text): name another with --at, such as '\(backup.head.name)'")
+    }
+
+    /// Describes a damaged backup of the same image that may be newer, if there is one.
+    func newerDamage(than backup: StoredBackup) -> String? {
+        func mayBeNewer(_ broken: DamagedBackup) -> Bool {
+            guard broken.chain.isOfSameImage(as: backup.chain) else {
+                return broken.head.map { $0.image.name == backup.head.image.name && $0.time >= backup.head.time }
+                    ?? false
+            }
+            guard broken.chain != backup.chain else { return broken.number >= backup.attempt.number }
             // An image's chains do not overlap in time, so one readable backup is enough to order two chains.
-            let isOlder =
-                broken.chain == backup.chain
-                ? broken.number < backup.attempt.number
-                : backups.contains { $0.chain == broken.chain && $0.head.sequence < backup.head.sequence }
-            guard !isOlder else { continue }
-            throw BackupError.damaged(
-                "backup '\(broken.name)' of '\(backup.head.image.name)' may be the newest, and \(broken.error): name "
-                    + "another with --at, such as '\(backup.head.name)'")
+            return !backups.contains { $0.chain == broken.chain && $0.head.sequence < backup.head.sequence }
         }
+        return damaged.first(where: mayBeNewer).map {
+            "backup '\($0.name)' of '\(backup.head.image.name)' may be the newest, and \($0.error)"
+        }
+    }
+
+    /// The backup with the most recent data of the same image, also after a rename or a migration. Nil if that is
+    /// `backup` itself.
+    func newerBackup(than backup: StoredBackup) -> StoredBackup? {
+        let later = backups.filter { $0.head.id == backup.head.id && $0.head.sequence > backup.head.sequence }
+        let migrated = backups.filter {
+            $0.head.origins?.contains(backup.chain.imageID) == true && $0.head.time >= backup.head.time
+        }
+        let newest = Self.backupWithNewestData(of: [backup] + later + migrated)
+        return newest == backup ? nil : newest
+    }
+
+    /// Tells the user that a backup, which was chosen as the newest, is not the last state of its image.
+    package func noticeOfNewerBackup(than backup: StoredBackup) -> String? {
+        guard let newer = newerBackup(than: backup)?.head else { return nil }
+        let image = backup.head.image.name
+        return newer.image.name == image
+            ? "'\(image)' has the newer backup '\(newer.name)'"
+            : "'\(image)' has newer backups as '\(newer.image.name)'"
     }
 
     /// A consistent set of backups of all images in a group: the set with this name, or else the newest.
@@ -183,66 +213,5 @@ package struct BackupCatalog: Sendable {
             if name == nil { try requireNoNewerDamage(than: member) }
         }
         return newest
-    }
-}
-
-extension BackupTarget {
-    /// All backups. Throws if the share is not mounted, or if the key or the credentials cannot read any backup.
-    package func catalog() async throws -> BackupCatalog {
-        let chains = try await listChains()
-        if chains.isEmpty { _ = try await readMarker() }
-        let catalog = try await catalog(of: chains)
-        if catalog.backups.isEmpty, let refused = catalog.damaged.first(where: { $0.error.kind != .damaged }) {
-            throw refused.error.withContext(label)
-        }
-        return catalog
-    }
-
-    func catalog(of chains: [ChainName]) async throws -> BackupCatalog {
-        var catalog = BackupCatalog(label: label)
-        let width = max(1, environment.width / max(1, chains.count))
-        try await chains.pipeline(width: environment.width) {
-            try await self[$0].catalog(width: width)
-        } take: { _, part in
-            catalog.backups += part.backups
-            catalog.damaged += part.damaged
-        }
-        catalog.backups.sort { ($0.head.id, $0.head.sequence) < ($1.head.id, $1.head.sequence) }
-        return catalog
-    }
-}
-
-extension Chain {
-    /// Lists the chain's backups. A backup exists if both its commit and the winning attempt's manifest exist.
-    fileprivate func catalog(width: Int) async throws -> BackupCatalog {
-        var highest = try await readHighestCommitNumber()
-        while true {
-            var catalog = BackupCatalog(label: target.label)
-            try await listBackupNumbers(upTo: highest).map(\.number).pipeline(width: width) {
-                [highest] number -> Result<StoredBackup?, BackupError> in
-                do {
-                    let commit = try await readCommit(number)
-                    if commit.isEnd { return .success(nil) }
-                    guard let head = try await readHead(commit.attempt) else {
-                        return number == highest ? .failure(.missingManifest) : .success(nil)
-                    }
-                    return .success(StoredBackup(chain: name, attempt: commit.attempt, head: head))
-                } catch let error as BackupError where error.isUnreadable || error.kind == .archived {
-                    return .failure(error)
-                }
-            } take: { number, result in
-                switch result {
-                case .success(let backup): if let backup { catalog.backups.append(backup) }
-                case .failure(let error):
-                    catalog.damaged.append(DamagedBackup(chain: name, number: number, error: error))
-                }
-            }
-            // If the newest manifest is missing, check for a newer commit: the backup may have been removed since.
-            guard catalog.damaged.last?.error == .missingManifest,
-                case let now = try await self.readHighestCommitNumber(),
-                now > highest
-            else { return catalog }
-            highest = now
-        }
     }
 }

@@ -78,9 +78,10 @@ extension BackupTarget {
                 precondition(results.count == blocks.count, "\(results.count) of \(blocks.count) blocks were verified")
                 let errors = blocks.compactMap { results[$0] ?? nil }
                 guard let first = errors.first else { continue }
-                throw errors.count == 1 ? first : .damaged("\(first), and \(errors.count - 1) more cannot be read")
+                let more = errors.count == 1 ? "" : ", and \(errors.count - 1) more cannot be read"
+                throw BackupError(errno: first.errno, first.description + more, kind: first.kind)
             } catch let error as BackupError {
-                guard error.isUnreadable else { throw error.withContext(backup.description) }
+                guard error.isUnreadable || error.isOfOneObject else { throw error.withContext(backup.description) }
                 let failure = await annotateError(error, backup)
                 // Do not report a backup that was removed during the check.
                 if failure.errno != ENOENT { failures[backup] = failure }

@@ -6,20 +6,38 @@ import Tasks
 /// A manifest references only its own blocks and those of the previous manifest. So a block is garbage if no committed
 /// manifest references it, provided that the scan has read the newest one.
 extension Chain {
-    /// Removes all manifests with this backup number. False if one is still locked.
+    /// Removes all manifests with this backup number, also one without a commit. False if one is still locked.
     func removeBackup(_ number: UInt64) async throws -> Bool {
-        // End the chain before removing its newest backup. Otherwise a running worker could commit a backup that
-        // references the deleted blocks.
-        if try await readHighestCommitNumber() == number {
-            let end = Commit(attempt: Attempt(number: number + 1, id: target.environment.random()), isEnd: true)
-            do { _ = try await tryCommit(end) } catch let error as BackupError where error.errno == ENOSPC {
+        do { try await endIfNewest(number) } catch let error as BackupError where error.isFull {
+            // The manifest makes room for the commit. Until that is written, the collector deletes nothing, because
+            // the newest manifest is missing.
+            guard try await removeManifests(number) else { return false }
+            do { try await endIfNewest(number) } catch let error as BackupError where error.isFull {
+                let rest = DamagedBackup(chain: name, number: number, error: error)
                 throw BackupError(
-                    errno: ENOSPC,
-                    "\(target.label) is full, and removing an image's newest backup needs a few KiB: free these first")
+                    errno: error.errno,
+                    "\(target.label) is full, and freeing the space of an image's newest backup needs a few KiB: free "
+                        + "these, and repeat the command with --at \(rest.name)")
             }
         }
         // Another worker may have died before its commit was durable.
         try await store.sync([path("commits")])
+        return try await removeManifests(number)
+    }
+
+    /// Ends the chain if this is its newest backup. Otherwise a running worker could commit a backup that references
+    /// deleted blocks.
+    private func endIfNewest(_ number: UInt64) async throws {
+        func end(at number: UInt64) async throws -> Bool {
+            try await tryCommit(Commit(attempt: Attempt(number: number, id: target.environment.random()), isEnd: true))
+                .isEnd
+        }
+        let highest = try await readHighestCommitNumber()
+        if number == highest + 1, try await end(at: number) { return }
+        if number == highest || number == highest + 1 { _ = try await end(at: number + 1) }
+    }
+
+    private func removeManifests(_ number: UInt64) async throws -> Bool {
         var isRemoved = true
         for attempt in try await listAttempts().first(where: { $0.number == number })?.attempts ?? [] {
             if try await !store.remove(path(attempt.manifest)) { isRemoved = false }
@@ -98,7 +116,7 @@ extension Chain {
     private func scanReferences(upTo highest: UInt64) async throws -> ReferenceScan {
         var needed: [Attempt: Set<UInt64>] = [:]
         var lost: [Attempt] = []
-        let numbers = try await listBackupNumbers(upTo: highest)
+        let numbers = Self.backupNumbers(in: try await listAttempts(), upTo: highest)
         precondition(numbers.last?.number ?? 0 == highest, "the scan of \(name) omits its newest commit, \(highest)")
         for (number, attempts) in numbers {
             do {
@@ -114,7 +132,7 @@ extension Chain {
             } catch let error as BackupError where error.isUnreadable {
                 var damaged = DamagedBackup(chain: name, number: number, error: error)
                 // If only its table is damaged, the catalog lists the backup under its own name.
-                damaged.ownName = try? await readHead(readCommit(number).attempt)?.name
+                damaged.head = try? await readHead(readCommit(number).attempt)
                 return .damaged(damaged)
             }
         }
@@ -136,8 +154,10 @@ extension Chain {
     }
 
     /// The backup numbers up to `highest` that have manifests. Always includes `highest`, unless the chain is empty.
-    func listBackupNumbers(upTo highest: UInt64) async throws -> [(number: UInt64, attempts: [Attempt])] {
-        let found = try await listAttempts().filter { $0.number <= highest }
+    static func backupNumbers(in listed: [(number: UInt64, attempts: [Attempt])], upTo highest: UInt64) -> [(
+        number: UInt64, attempts: [Attempt]
+    )] {
+        let found = listed.filter { $0.number <= highest }
         return found.last?.number ?? 0 == highest ? found : found + [(highest, [])]
     }
 }

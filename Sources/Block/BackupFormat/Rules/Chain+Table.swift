@@ -60,11 +60,12 @@ extension Chain {
         return entries
     }
 
-    /// Whether a page of this backup is damaged. False if its manifest cannot be read.
-    func hasDamagedPage(_ attempt: Attempt) async throws -> Bool {
+    /// Whether a page of this backup is damaged. Skips the pages that it shares with the backup number `earlier`. False
+    /// if its manifest cannot be read.
+    func hasDamagedPage(_ attempt: Attempt, after earlier: UInt64 = 0) async throws -> Bool {
         guard let manifest = try? await readManifest(attempt) else { return false }
         var isDamaged = false
-        _ = try await expand(manifest, skip: { _, _ in isDamaged = true }, where: { _ in true })
+        _ = try await expand(manifest, skip: { _, _ in isDamaged = true }, where: { $0.attempt.number > earlier })
         return isDamaged
     }
 

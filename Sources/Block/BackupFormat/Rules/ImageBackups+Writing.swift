@@ -68,7 +68,7 @@ extension ImageBackups {
             let result: BackupHead?
             do { result = try await upload.run(head, progress, sent) } catch let error as BackupError {
                 // The target may be full because of blocks from interrupted attempts, so try once to reclaim them.
-                guard error.errno == ENOSPC, hasOtherAttempts, !hasReclaimed else { throw error }
+                guard error.isFull, hasOtherAttempts, !hasReclaimed else { throw error }
                 isFullOfLeftovers = true
                 continue
             }

@@ -40,11 +40,14 @@ package struct ImageBackups: Sendable {
         // Remove nothing if a copy of the cluster has written to the chain. The next backup starts a new chain.
         if case .foreign = try await state(of: record, needsManifest: false) { return pruned }
         // Expire nothing while a backup is damaged, because retention cannot tell which good backups are still needed.
-        // The newest backup stays in any case, so its pages are checked too.
-        if catalog.damaged.isEmpty, let newest = pruned.newest,
-            try await !target[newest.chain].hasDamagedPage(newest.attempt)
+        let doomed = catalog.damaged.isEmpty ? expired(catalog.backups).filter { $0 != pruned.newest } : []
+        // The newest backup stays in any case, so its pages are checked too. A page that all expired backups share
+        // with it needs no check: if it is damaged, none of them is better.
+        if let newest = pruned.newest,
+            let oldest = doomed.map({ $0.chain == newest.chain ? $0.attempt.number : 0 }).min(),
+            try await !target[newest.chain].hasDamagedPage(newest.attempt, after: oldest)
         {
-            for backup in expired(catalog.backups) where backup != catalog.backups.last {
+            for backup in doomed {
                 precondition(
                     record.chains.contains(backup.chain.id), "\(backup) is in a chain of another image or cluster")
                 if try await target.removeManifest(of: backup) { pruned.removed.append(backup) }

@@ -8,6 +8,7 @@ package final class BackupTarget: Sendable {
         /// Seconds since 1970.
         package var now: @Sendable () -> UInt64 = { UInt64(time(nil)) }
         package var random: @Sendable () -> UInt64 = { UInt64.random(in: 0...UInt64.max) }
+        package var pause: @Sendable (Duration) async throws -> Void = { try await Task.sleep(for: $0) }
         package var width = BackupLimits.width
         package var blockBytes = BackupLimits.blockBytes
         package var fanOut = BackupLimits.fanOut
@@ -41,13 +42,16 @@ package final class BackupTarget: Sendable {
     }
 
     /// Checks a target that is being added, and writes its marker. Writes nothing if the target is read-only.
-    package static func probe(_ settings: TargetSettings) async throws -> Protection {
+    /// `beforeWriting` is called after the checks that only read, because the marker binds the target to its key.
+    package static func probe(_ settings: TargetSettings, beforeWriting: (Protection) -> Void = { _ in })
+        async throws -> Protection
+    {
         let (store, protection) = try await settings.openStore(create: !settings.isReadOnly)
-        try await BackupTarget(settings, store: store, protection: protection).probe()
+        try await BackupTarget(settings, store: store, protection: protection).probe { beforeWriting(protection) }
         return protection
     }
 
-    package func probe() async throws {
+    package func probe(beforeWriting: () -> Void = {}) async throws {
         let found = try await store.read(Marker.name, first: BackupLimits.controlFileBytes)
         if isReadOnly {
             // The marker may be damaged after its lock has expired. Accept the target if its backups are readable.
@@ -61,6 +65,7 @@ package final class BackupTarget: Sendable {
             // Checks the key.
             _ = try await catalog()
         }
+        beforeWriting()
         // Test If-None-Match by writing the same marker twice. Versioned buckets need no test, because the oldest
         // version of a commit wins. radosgw ignores the condition in such buckets.
         let marker = found ?? Marker.encoded(for: codec)

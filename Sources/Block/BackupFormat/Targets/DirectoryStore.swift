@@ -38,7 +38,7 @@ final class DirectoryStore: BackupStore {
         try await Self.runBlocking(label) { [self] () -> Bytes? in
             let file = openat(root, name, O_RDONLY | O_CLOEXEC)
             if file < 0, errno == ENOENT || errno == ENOTDIR { return nil }
-            guard file >= 0 else { throw failure("reading", name) }
+            guard file >= 0 else { throw failure("reading", opening: name) }
             defer { close(file) }
             var status = stat()
             guard fstat(file, &status) == 0 else { throw failure("reading", name) }
@@ -81,7 +81,9 @@ final class DirectoryStore: BackupStore {
             let path = folder.isEmpty ? "." : folder
             let descriptor = openat(root, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
             if descriptor < 0, errno == ENOENT || errno == ENOTDIR { return [] }
-            guard descriptor >= 0, let listing = fdopendir(descriptor) else { throw failure("listing", path) }
+            guard descriptor >= 0, let listing = fdopendir(descriptor) else {
+                throw failure("listing", opening: path)
+            }
             defer { closedir(listing) }
             var names: [String] = []
             while true {
@@ -171,6 +173,13 @@ final class DirectoryStore: BackupStore {
     }
 
     private func failure(_ action: String, _ name: String) -> BackupError { Self.failure(label, "\(action) \(name)") }
+
+    /// The error for a file or folder that cannot be opened. A wrong owner or a damaged inode affects only that one.
+    private func failure(_ action: String, opening name: String) -> BackupError {
+        let error = failure(action, name)
+        guard [EACCES, EPERM, EBADMSG, EUCLEAN].contains(error.errno) else { return error }
+        return BackupError(errno: error.errno, error.description, kind: .refused)
+    }
 
     /// The error for an unreadable file. A bad sector damages only that file, so the other backups must remain
     /// available for listing and restoring.

@@ -31,6 +31,7 @@ struct S3Client: Sendable {
         fileprivate var isTemporary: Bool {
             (status >= 500 && status != 501 && !isFull) || status == 408 || status == 429
                 || ["SlowDown", "RequestTimeout", "ConditionalRequestConflict", "OperationAborted"].contains(code)
+                || code == "KMS.ThrottlingException"
                 // The body was damaged on its way.
                 || ["BadDigest", "IncompleteBody"].contains(code)
         }
@@ -144,7 +145,9 @@ struct S3Client: Sendable {
             return BackupError(
                 errno: isDenied ? EACCES : EIO,
                 "\(label) refuses \(action) (\(Self.summary(response)))"
-                    + (isDenied ? ": check the credentials and their permissions" : ""))
+                    + (isDenied ? ": check the credentials and their permissions" : ""),
+                // The errors of key services have status 400.
+                kind: response.status == 400 || response.status == 403 ? .refused : .other)
         }
     }
 
