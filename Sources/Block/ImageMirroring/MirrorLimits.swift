@@ -32,6 +32,10 @@ package enum MirrorLimits {
     static let (conflictSeconds, conflictRetrySeconds): (UInt64, UInt64) = (10, 2)
     /// How often a copy job stores a checkpoint.
     static let checkpointSeconds = 5.0
+    /// How often a copy job checks that the user snapshots of its diff still exist.
+    static let confirmSeconds = 1.0
+    /// The maximum number of changed ranges that a copy job remembers for a user snapshot.
+    static let rememberedRanges = 1 << 20
     /// How long a clone waits for its parent to be copied. After this time, the clone is copied in full.
     static let parentSeconds: UInt64 = 900
     /// How long a promotion waits for the last snapshot of a demoted image, if the copy makes no progress.

@@ -17,6 +17,8 @@ struct CopyJob {
     var progress: (_ offset: UInt64, _ size: UInt64, _ bytes: UInt64) async -> Void = { _, _, _ in }
     /// The total size of the diffs that have been applied.
     private(set) var bytes: UInt64 = 0
+    /// How far the last diff has come, see `DifferenceWriter`. Nil if it has failed before it could write.
+    private(set) var reached: (confirmed: UInt64, position: UInt64)?
 
     /// Makes this job the copy's writer, and fences the previous job. `term` is the source's term.
     init(_ copy: MirroredImage, of mirror: PoolMirror, worker: UInt64, term: UInt64) async throws(RBDError) {
@@ -51,29 +53,53 @@ struct CopyJob {
     mutating func apply(
         _ difference: Difference, isResumable: Bool = true, read: (DifferenceWriter) async throws(RBDError) -> Void
     ) async throws(RBDError) {
+        reached = nil
         let start = try await prepare(difference, isResumable)
+        precondition(isResumable || start == 0, "an unverified diff for \(copy.label) resumes at \(start)")
+        try await write(
+            difference.to.size, from: start, isEmpty: difference.from == nil && !difference.sharesParent, read)
+        try await takeEndSnapshot(difference)
+    }
+
+    /// Turns a partly applied diff into the part of `difference` before `offset`. `read` writes where they differ.
+    mutating func redirect(
+        to difference: Difference, at offset: UInt64, read: (DifferenceWriter) async throws(RBDError) -> Void
+    ) async throws(RBDError) {
+        copy = try await copy.updateRecord { $0.content = .unknown }
+        try await write(difference.to.size, from: 0, isEmpty: false, read)
+        copy = try await copy.updateRecord(with: [
+            .setOmap(entries: [KeyValue(ImageNaming.mirrorOffset, ImageNaming.number(offset))])
+        ]) { $0.content = .between(difference.from?.created, difference.to.created) }
+    }
+
+    /// Resizes and opens the copy, and lets `read` write to it.
+    private mutating func write(
+        _ size: ByteCount, from start: UInt64, isEmpty: Bool, _ read: (DifferenceWriter) async throws(RBDError) -> Void
+    ) async throws(RBDError) {
         checkInvariants()
         if case .equal = copy.mirror.content {
             preconditionFailure("\(copy.label) is written while marked as complete")
         }
-        precondition(isResumable || start == 0, "an unverified diff for \(copy.label) resumes at \(start)")
-        let (copy, size, progress, before) = (copy, difference.to.size, progress, bytes)
+        let (copy, progress, before) = (copy, progress, bytes)
         let limit = try await rateLimit()
         await progress(start, size.rawValue, before)
         if copy.info.header.size != size || copy.info.header.isShrinking {
             try await ImageResize(of: copy.info.name, in: store.pinned(to: copy.info), to: size, allowShrink: true)
                 .run()
         }
-        bytes += try await mirror.local.withImage(copy.info.name, at: nil, as: actor) { image, info throws(RBDError) in
-            guard info.id == copy.info.id else { throw .contended(copy.label) }
-            let writer = DifferenceWriter(
-                image, of: copy, from: start, isEmpty: difference.from == nil && !difference.sharesParent,
-                bytesPerSecond: limit
-            ) { await progress($0, size.rawValue, before + $1) }
-            try await writer.run(read)
-            return writer.bytes
+        var used: DifferenceWriter?
+        defer {
+            bytes += used?.bytes ?? 0
+            reached = used.map { ($0.confirmed, $0.position) }
         }
-        try await takeEndSnapshot(difference)
+        try await mirror.local.withImage(copy.info.name, at: nil, as: actor) { image, info throws(RBDError) in
+            guard info.id == copy.info.id else { throw .contended(copy.label) }
+            let writer = DifferenceWriter(image, of: copy, from: start, isEmpty: isEmpty, bytesPerSecond: limit) {
+                await progress($0, size.rawValue, before + $1)
+            }
+            used = writer
+            try await writer.run(read)
+        }
     }
 
     /// Steps 1 and 2. Returns the offset at which the diff continues.

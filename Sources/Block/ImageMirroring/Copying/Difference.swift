@@ -16,6 +16,10 @@ struct Difference: Sendable {
     var sharesParent = false
     /// The ranges that the copy has lost since it got `from`. They are copied as if they had changed.
     var lostRanges = RangeSet<UInt64>()
+
+    var snapshots: [ImageSnapshot] { [from, to].compactMap(\.self) }
+    /// True if a user can remove one of its snapshots.
+    var hasUserSnapshot: Bool { snapshots.contains { $0.service == nil } }
 }
 
 extension Difference {
@@ -36,6 +40,8 @@ final class DifferenceWriter {
     /// Everything before this offset was copied by an earlier attempt.
     let start: UInt64
     private(set) var bytes: UInt64 = 0
+    /// Everything before this offset is written, and was read while the diff's snapshots existed.
+    private(set) var confirmed: UInt64
     private let copy: MirroredImage
     private let writer: ImageWriter
     /// True if the copy reads as zeros wherever nothing is written.
@@ -43,7 +49,8 @@ final class DifferenceWriter {
     /// The rate limit; 0 for none.
     let bytesPerSecond: UInt64
     private let onCheckpoint: (_ offset: UInt64, _ bytes: UInt64) async -> Void
-    private var position: UInt64
+    /// Nothing was written beyond this offset.
+    private(set) var position: UInt64
     /// The time of the last checkpoint, and the time at which the rate limit allows more data. Both in seconds.
     private var (lastCheckpoint, limitedUntil): (Double, Double)
 
@@ -51,7 +58,7 @@ final class DifferenceWriter {
         _ image: any ImageAccess, of copy: MirroredImage, from start: UInt64, isEmpty: Bool, bytesPerSecond: UInt64,
         onCheckpoint: @escaping (UInt64, UInt64) async -> Void
     ) {
-        (self.image, self.copy, self.start, position) = (image, copy, start, start)
+        (self.image, self.copy, self.start, position, confirmed) = (image, copy, start, start, start)
         (self.isEmpty, self.bytesPerSecond, self.onCheckpoint) = (isEmpty, bytesPerSecond, onCheckpoint)
         writer = ImageWriter(image)
         (lastCheckpoint, limitedUntil) = (copy.store.now().inSeconds, 0)
@@ -62,6 +69,7 @@ final class DifferenceWriter {
 
     /// Writes the next part. Parts must be in the order of the image.
     func write(_ part: ImagePart, at offset: UInt64) async throws(RBDError) {
+        position = max(position, offset + UInt64(part.count))
         switch part {
         case .zeroes(let count): if !isEmpty { try await writer.zero(offset: offset, UInt64(count)) }
         case .data(let data):
@@ -69,7 +77,6 @@ final class DifferenceWriter {
             bytes += UInt64(data.count)
             await waitForRateLimit(data.count)
         }
-        position = max(position, offset + UInt64(part.count))
         guard !Task.isCancelled else {
             throw RBDError(errno: Errno.canceled, "the copy of '\(copy.label)' was interrupted")
         }
@@ -81,6 +88,12 @@ final class DifferenceWriter {
     /// Zeroes a range without advancing the checkpoint position.
     func erase(_ range: Range<UInt64>) async throws(RBDError) {
         try await writer.zero(offset: range.lowerBound, range.upperBound - range.lowerBound)
+    }
+
+    /// Records that the parts so far were read from snapshots that still exist.
+    func confirm() async throws(RBDError) {
+        try await writer.finish()
+        confirmed = position
     }
 
     private func waitForRateLimit(_ count: Int) async {

@@ -34,25 +34,46 @@ extension PoolMirror {
         var job = try await CopyJob(
             seen, of: self, worker: MirrorWorker.service(store.randomID()), term: source.mirror.term)
         job.progress = progress
-        let chain = source.snapshots.filter { $0.id <= newest.id }
-        while true {
-            let from = chain.last { job.copy.counterpart(of: $0) != nil }
-            let rest = chain.filter { $0.id > from?.id ?? .none }
-            // Finish an interrupted diff first. Otherwise, skip all mirror snapshots but the newest.
-            let begun = rest.first { job.copy.mirror.content == .between(from?.created, $0.created) }
-            guard let to = begun ?? rest.first(where: { $0.service == nil || $0.id == newest.id }) else { break }
-            var difference = try await Difference(of: source, from: from, to: to)
-            if let own = from.flatMap(job.copy.counterpart) {
-                difference.lostRanges = job.copy.info.header.lostRanges(since: own.id)
+        var (source, changes) = (source, SnapshotChanges(until: newest, at: site))
+        while let difference = try await nextDifference(of: source, until: newest, for: job.copy) {
+            let isResumed = job.copy.mirror.content == .between(difference.from?.created, difference.to.created)
+            await changes.note(difference, of: source)
+            do throws(RBDError) {
+                try await job.apply(
+                    difference, read: DifferenceReader(source: source, site: site, difference: difference).read)
+            } catch {
+                guard difference.hasUserSnapshot, !Task.isCancelled, let now = try? await source.reloaded(),
+                    difference.snapshots.contains(where: { now.counterpart(of: $0) == nil }),
+                    let next = try await nextDifference(
+                        of: now, until: newest, after: difference.from, for: job.copy),
+                    try await changes.redirect(&job, from: difference, wasResumed: isResumed, to: next, of: now)
+                else { throw error }
+                source = now
             }
-            if from == nil, begun != nil || job.copy.mirror.content == .equal(nil) {
-                difference.sharesParent = try await sharesParent(job.copy, with: to, of: source)
-            }
-            try await job.apply(
-                difference, read: DifferenceReader(source: source, site: site, difference: difference).read)
         }
         try await job.reset(to: newest)
         return (try await advanceBase(of: try await job.releaseCopy()), job.bytes)
+    }
+
+    /// The diff that the copy needs next; nil if it has `newest`. The diff ends after `passed`.
+    private func nextDifference(
+        of source: MirroredImage, until newest: ImageSnapshot, after passed: ImageSnapshot? = nil,
+        for copy: MirroredImage
+    ) async throws(RBDError) -> Difference? {
+        let chain = source.snapshots.filter { $0.id <= newest.id }
+        let from = chain.last { copy.counterpart(of: $0) != nil }
+        let rest = chain.filter { $0.id > max(from?.id ?? .none, passed?.id ?? .none) }
+        // Finish an interrupted diff first. Otherwise, skip all mirror snapshots but the newest.
+        let begun = rest.first { copy.mirror.content == .between((passed ?? from)?.created, $0.created) }
+        guard let to = begun ?? rest.first(where: { $0.service == nil || $0.id == newest.id }) else { return nil }
+        var difference = try await Difference(of: source, from: from, to: to)
+        if let own = from.flatMap(copy.counterpart) {
+            difference.lostRanges = copy.info.header.lostRanges(since: own.id)
+        }
+        if from == nil, begun != nil || copy.mirror.content == .equal(nil) {
+            difference.sharesParent = try await sharesParent(copy, with: to, of: source)
+        }
+        return difference
     }
 
     /// Throws EBUSY while a command writes to the copy.
