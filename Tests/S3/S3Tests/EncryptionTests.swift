@@ -53,6 +53,34 @@ import Wire
         #expect(fixture.data.objects.names.isEmpty && pool?.objects.names.isEmpty != false)
     }
 
+    private static func setting(blocking type: String, hasDefault: Bool = true) -> String {
+        let method =
+            "<ApplyServerSideEncryptionByDefault><SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault>"
+        return "<ServerSideEncryptionConfiguration><Rule>\(hasDefault ? method : "")<BlockedEncryptionTypes>"
+            + "<EncryptionType>\(type)</EncryptionType></BlockedEncryptionTypes></Rule></ServerSideEncryptionConfiguration>"
+    }
+
+    @Test(arguments: ["NONE", "SSE-C"], [false, true]) func bucketBlocksKeysOfClients(type: String, hasDefault: Bool)
+        async throws
+    {
+        try await fixture.must("PUT", "/mails?encryption", Self.setting(blocking: type, hasDefault: hasDefault))
+        #expect(try await fixture.text("GET", "/mails?encryption").contains(type))
+        for (method, path) in [("PUT", "/mails/a"), ("POST", "/mails/a?uploads")] {
+            #expect(await fixture.status(method, path, "", Self.ofClient()) == (type == "NONE" ? 200 : 403))
+        }
+        #expect(
+            (try await fixture.must("PUT", "/mails/b", "text")["x-amz-server-side-encryption"] != nil) == hasDefault)
+        #expect(await fixture.status("PUT", "/mails?encryption", Self.setting(blocking: "other")) == 400)
+    }
+
+    @Test func blockedTypesAreNotStoredBelowLevel12() async throws {
+        let old = try await Fixture(level: FormatLevel(rawValue: 11))
+        try await old.must("PUT", "/mails")
+        try await old.must("PUT", "/mails?encryption", Self.setting(blocking: "NONE"))
+        #expect(await old.status("PUT", "/mails?encryption", Self.setting(blocking: "SSE-C")) == 501)
+        #expect(try await !old.text("GET", "/mails?encryption").contains("Blocked"))
+    }
+
     @Test func scarceMemoryStillStoresWholeSegments() async throws {
         _ = try await addDataPool()
         let (tight, content) = (fixture.another(memory: MemoryBudget(buffers: 5 << 20)), Self.content(5_000_000))

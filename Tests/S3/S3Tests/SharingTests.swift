@@ -71,8 +71,10 @@ import Wire
         ]
         all += (stored + fixed + ["acl"]).map { ("GET", "/mails?\($0)", "", [:], nil) }
         all += ["versioning", "object-lock"].map { ("GET", "/mails?\($0)", "", [:], []) }
-        all += (stored + ["acl", "versioning", "object-lock"]).map { ("PUT", "/mails?\($0)", "", [:], nil) }
-        return all + (stored + ["website"]).map { ("DELETE", "/mails?\($0)", "", [:], nil) }
+        all +=
+            (stored + ["acl", "versioning", "object-lock", "accelerate", "logging", "notification", "requestPayment"])
+            .map { ("PUT", "/mails?\($0)", "", [:], nil) }
+        return all + (stored + ["website", "replication"]).map { ("DELETE", "/mails?\($0)", "", [:], nil) }
     }
 
     private func isDenied(_ response: S3Response) async throws -> Bool {

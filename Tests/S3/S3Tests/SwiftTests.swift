@@ -53,6 +53,47 @@ import Wire
         #expect(await ask("HEAD", "").status == 401)
     }
 
+    @Test(arguments: ["if-match", "if-none-match", "if-modified-since", "if-unmodified-since"])
+    func emptyConditionChangesNothing(name: String) async throws {
+        for key in ["a", "b"] { #expect(await ask("PUT", "/mails/\(key)", key).status == 201) }
+        let (empty, expected) = ([name: ""], name == "if-match" ? 412 : 400)
+        #expect(await ask("PUT", "/mails/a", "new", empty).status == expected)
+        #expect(await ask("COPY", "/mails/b", "", [name: "", "destination": "mails/a"]).status == expected)
+        for method in ["POST", "DELETE"] { #expect(await ask(method, "/mails/a", "", empty).status == expected) }
+        #expect(await fixture.status("PUT", "/mails/a", "new", empty) == expected)
+        let copy = ["x-amz-copy-source": "mails/b", "x-amz-copy-source-\(name)": ""]
+        #expect(await fixture.status("PUT", "/mails/a", "", copy) == expected)
+        #expect(await ask("DELETE", "/mails/a", "", ["x-if-delete-at": ""]).status == 501)
+        #expect(try await ask("GET", "/mails/a").text == "a")
+    }
+
+    @Test func conditionOnSeveralObjectsIsRefused() async throws {
+        await addLargeObjects()
+        #expect(await ask("PUT", "/empty").status == 201)
+        for path in ["/empty", "/mails/static?multipart-manifest=delete", "?bulk-delete"] {
+            #expect(await ask("DELETE", path, "", ["if-match": "other"]).status == 501)
+        }
+    }
+
+    @Test func copyChecksItsETag() async throws {
+        await addLargeObjects()
+        #expect(await ask("PUT", "/mails/plain", "one two").status == 201)
+        let (right, wrong) = (Digest.of(Bytes("one two"), .md5).hexadecimal, String(repeating: "0", count: 32))
+        for name in ["static", "dynamic", "plain"] {
+            for (tag, status) in [(wrong, 422), ("none", 422), (right, 201)] {
+                #expect(
+                    await ask("COPY", "/mails/\(name)", "", ["destination": "mails/plain", "etag": tag]).status
+                        == status)
+                #expect(
+                    await ask("PUT", "/mails/copy", "", ["x-copy-from": "mails/\(name)", "etag": tag]).status == status)
+            }
+        }
+        for (tag, status) in [(wrong, 422), (try #require(await ask("HEAD", "/mails/static")["Etag"]), 201)] {
+            let fields = ["destination": "mails/raw", "etag": tag]
+            #expect(await ask("COPY", "/mails/static?multipart-manifest=get", "", fields).status == status)
+        }
+    }
+
     @Test func eachAPIReadsWhatTheOtherWrites() async throws {
         #expect(await ask("PUT", "/mails/a", "text", ["etag": String(repeating: "0", count: 32)]).status == 422)
         #expect(

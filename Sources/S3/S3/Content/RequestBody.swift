@@ -92,9 +92,9 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
     }
 
     /// The body of a copy, read from the cluster.
-    init(copying source: any ContentSource, length: UInt64) {
+    init(copying source: any ContentSource, length: UInt64, expectedMD5: Bytes? = nil) {
         (self.source, self.length) = (source, length)
-        (sha256, expectedSHA256, expectedMD5) = (nil, nil, nil)
+        (sha256, expectedSHA256, self.expectedMD5) = (nil, nil, expectedMD5)
     }
 
     private static func parseLength(_ text: String?) throws(S3Error) -> UInt64? {

@@ -20,12 +20,16 @@ struct Conditions: Sendable {
         ifUnmodifiedSince = fields["\(prefix)if-unmodified-since"].flatMap { S3Timestamp(header: $0) }
     }
 
-    /// The conditions of a write. Unlike a read, it fails if a date cannot be parsed.
+    /// The conditions of a write. Unlike a read, it fails if a date cannot be parsed, or a condition is empty. An
+    /// empty `If-Match` never holds.
     init(ofChange fields: HeaderFields, prefix: String = "") throws(S3Error) {
         self.init(fields, prefix: prefix)
         for name in ["\(prefix)if-modified-since", "\(prefix)if-unmodified-since"] {
-            guard let text = fields[name], !text.isEmpty, S3Timestamp(header: text) == nil else { continue }
+            guard let text = fields[name], S3Timestamp(header: text) == nil else { continue }
             throw S3Error(.invalidArgument, "\(name) is not a date like 'Sun, 31 Jan 2027 12:00:00 GMT'")
+        }
+        guard ifNoneMatch != "" else {
+            throw S3Error(.invalidArgument, "\(prefix)if-none-match is empty: give * or an ETag")
         }
     }
 

@@ -7,6 +7,8 @@ struct CopySource: Sendable {
     var access: Access
     /// Whether the manifest of a large object is copied, instead of its segments.
     var isRaw = false
+    /// The MD5 that the content must have.
+    var expectedMD5: Bytes?
 }
 
 /// Server-side copies of objects.
@@ -105,10 +107,11 @@ extension S3Call {
         let keepsKey = keys.allSatisfy { $0 == nil } || keys.allSatisfy { $0?.masterKey != nil }
         // Two versions cannot share content, but the null version can pass it on to its replacement.
         guard isOntoItself, kind == nil, keepsKey, object.segments == nil, !object.entry.isNumbered,
-            bucket.record.versioning != .enabled
+            bucket.record.versioning != .enabled, source.expectedMD5 == nil
         else {
             let body = RequestBody(
-                copying: try await content(of: object, 0..<object.entry.size), length: object.entry.size)
+                copying: try await content(of: object, 0..<object.entry.size), length: object.entry.size,
+                expectedMD5: source.expectedMD5)
             let kind = kind ?? object.details.checksumKind
             let row = isOntoItself ? object.row : nil
             return (

@@ -21,6 +21,9 @@ extension S3Call {
         }
         draft.lock = try await requestedLock(access, in: bucket)
         let stated = try Encryption(options, hasKMSKeyID: request.fields[Encryption.header + "-aws-kms-key-id"] != nil)
+        if case .client = stated, bucket.settings.blocksClientKeys {
+            throw S3Error(.accessDenied, "The bucket blocks encryption with your own key (SSE-C)")
+        }
         if let encryption = stated ?? (bucket.settings.encrypts ? .cluster : nil) {
             try await store.masterKeys.assignObjectKey(&draft, encryption)
         }

@@ -63,6 +63,7 @@ extension S3Call {
                 element.children[index].children.removeAll { $0.name == "ID" }
                 element.children[index].children.insert(XMLElement("ID", Bytes.unguessable(8).hexadecimal), at: 0)
             }
+            if setting == .encryption { element = try await storableEncryption(element, of: bucket) }
             document = XMLDocument(element).bytes
         }
         let settings = try BucketSettings([setting: document], of: bucket.name)
@@ -70,7 +71,7 @@ extension S3Call {
             throw S3Error(.malformedPolicy, fault)
         }
         if settings.policy?.usesExtendedConditions == true { try await store.index.require(.morePolicyConditions) }
-        if setting == .encryption { _ = try await store.masterKeys.verifiedNewestKey() }
+        if settings.encrypts { _ = try await store.masterKeys.verifiedNewestKey() }
         try await configure(bucket) { record, documents throws(S3Error) in
             documents[setting] = document
             guard setting == .objectLock else { return }
@@ -80,6 +81,19 @@ extension S3Call {
             record.hasLock = true
         }
         return S3Response([.policy, .tagging].contains(setting) ? 204 : 200, Self.fields(of: setting))
+    }
+
+    /// Earlier releases cannot read `BlockedEncryptionTypes`. Below its level, it is left out if it blocks nothing.
+    private func storableEncryption(_ document: XMLElement, of bucket: S3Bucket) async throws(S3Error) -> XMLElement {
+        let settings = try BucketSettings([.encryption: XMLDocument(document).bytes], of: bucket.name)
+        guard document["Rule"]?["BlockedEncryptionTypes"] != nil else { return document }
+        do { try await store.index.require(.blockedEncryptionTypes) } catch {
+            guard settings.encrypts, !settings.blocksClientKeys else { throw error }
+            var document = document
+            document.children[0].children.removeAll { $0.name == "BlockedEncryptionTypes" }
+            return document
+        }
+        return document
     }
 
     func showPolicyStatus(of bucket: S3Bucket) throws(S3Error) -> S3Response {
@@ -109,6 +123,24 @@ extension S3Call {
             guard record.versioning == .enabled || !record.hasLock else {
                 throw S3Error(.invalidBucketState, "A bucket with object lock cannot suspend versioning")
             }
+        }
+        return S3Response()
+    }
+
+    /// Accepts a change of an unimplemented setting if it turns the setting off.
+    func turnOffUnimplementedSetting(_ selector: String) async throws(S3Error) -> S3Response {
+        let allowed: [String: (root: String, values: [String: String])] = [
+            "accelerate": ("AccelerateConfiguration", ["Status": "Suspended"]),
+            "logging": ("BucketLoggingStatus", [:]), "notification": ("NotificationConfiguration", [:]),
+            "requestPayment": ("RequestPaymentConfiguration", ["Payer": "BucketOwner"]),
+        ]
+        guard let (root, values) = allowed[selector] else {
+            preconditionFailure("S3Operation lists the setting \(selector), which has no document")
+        }
+        let document = try XMLElement(document: try await body.document(within: store.memory))
+        guard document.name == root, document.text.allSatisfy(\.isWhitespace) else { throw .malformed }
+        guard document.children.allSatisfy({ values[$0.name] == $0.text.filter { !$0.isWhitespace } }) else {
+            throw .notImplemented("PUT with ?\(selector)")
         }
         return S3Response()
     }

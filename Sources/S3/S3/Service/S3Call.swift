@@ -57,6 +57,7 @@ struct S3Call: Sendable {
             try await store.catalog.configure(bucket) { $1[setting] = nil }
             return S3Response(204)
         case .getFixed(let selector): return try showUnimplementedSetting(selector)
+        case .putFixed(let selector): return try await turnOffUnimplementedSetting(selector)
         case .deleteFixed: return S3Response(204)
         }
     }

@@ -63,10 +63,24 @@ extension S3Operation {
         fixedSettingOperation("Replication", "replication", .getReplicationConfiguration),
         fixedSettingOperation("RequestPayment", "requestPayment", .getBucketRequestPayment),
         S3Operation("DeleteBucketWebsite", .onBucket(.deleteFixed, .deleteBucketWebsite), "DELETE", "website"),
+        S3Operation(
+            "DeleteBucketReplication", .onBucket(.deleteFixed, .putReplicationConfiguration), "DELETE", "replication"),
+        turningOffOperation("Accelerate", "accelerate", .putAccelerateConfiguration),
+        turningOffOperation("Logging", "logging", .putBucketLogging),
+        turningOffOperation(
+            "Notification", "notification", .putBucketNotification, headers: ["x-amz-skip-destination-validation"]),
+        turningOffOperation("RequestPayment", "requestPayment", .putBucketRequestPayment),
     ]
 
     private static func fixedSettingOperation(_ name: String, _ selector: String, _ action: S3Action) -> S3Operation {
         S3Operation("GetBucket" + name, .onBucket(.getFixed(selector), action), "GET", selector)
+    }
+
+    private static func turningOffOperation(
+        _ name: String, _ selector: String, _ action: S3Action, headers: [String] = []
+    ) -> S3Operation {
+        S3Operation(
+            "PutBucket" + name, .onBucket(.putFixed(selector), action), "PUT", selector, headers: body + headers)
     }
 
     private static let settingOperations: [S3Operation] = [
@@ -92,9 +106,11 @@ extension S3Operation {
         _ name: String, _ setting: BucketSettings.Setting, _ get: S3Action, _ put: S3Action, _ delete: S3Action?
     ) -> [S3Operation] {
         let selector = setting.rawValue
+        // Object lock needs no token here.
+        let headers = body + (setting == .objectLock ? ["x-amz-bucket-object-lock-token"] : [])
         let (read, write) = (
             S3Operation("GetBucket" + name, .onBucket(.getSetting(setting), get), "GET", selector),
-            S3Operation("PutBucket" + name, .onBucket(.putSetting(setting), put), "PUT", selector, headers: body)
+            S3Operation("PutBucket" + name, .onBucket(.putSetting(setting), put), "PUT", selector, headers: headers)
         )
         guard let delete else { return [read, write] }
         return [

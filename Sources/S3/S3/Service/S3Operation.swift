@@ -16,6 +16,7 @@ final class S3Operation: Sendable {
         case deleteSetting(BucketSettings.Setting)
         /// An unimplemented setting, which always reads as not configured.
         case getFixed(String)
+        case putFixed(String)
         case deleteFixed
     }
 
@@ -99,7 +100,7 @@ final class S3Operation: Sendable {
     /// replace the object with an empty one.
     static func isDefaultHeader(_ name: String, _ value: String) -> Bool {
         guard name.hasPrefix("x-amz-"), !name.hasPrefix(S3Call.metadataPrefix), name != copySource,
-            !name.hasPrefix("x-amz-if-match"), name != "x-amz-copy-source-if-match"
+            !name.hasPrefix("x-amz-if-match"), !name.hasPrefix("x-amz-copy-source-if-")
         else { return false }
         return value.isEmpty || defaults[name]?.contains(value.lowercased()) == true
     }

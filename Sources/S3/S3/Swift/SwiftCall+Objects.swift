@@ -1,4 +1,6 @@
+import Authentication
 import S3Format
+import SecureTransport
 import Wire
 
 /// Reads, writes and copies objects.
@@ -125,8 +127,16 @@ extension SwiftCall {
         let (stated, isFresh) = (
             try await makeDraft(of: to.key, in: bucket), SwiftListing.isTrue(request.fields["x-fresh-metadata"])
         )
+        let digest = try expectedDigestOfCopy()
         let (entry, _) = try await call.withSource(source) { object throws(S3Error) in
-            var draft = stated
+            var (draft, source) = (stated, source)
+            if let digest, source.isRaw, let joined = object.entry.joined {
+                guard digest == joined.tag.digest else {
+                    throw S3Error(.badDigest, "The ETag is not the MD5 of the segments' ETags")
+                }
+            } else {
+                source.expectedMD5 = digest
+            }
             draft.details.fields += object.details.fields.filter { old in
                 !old.isChecksum && (!isFresh || old.name == "content-type")
                     && !stated.details.fields.contains { $0.name == old.name }
@@ -147,6 +157,15 @@ extension SwiftCall {
         }
         let path = PercentCoding.encode("\(from)", keepsSlashes: true)
         return Self.createdResponse(entry).adding([("X-Copied-From", path)])
+    }
+
+    /// The digest that `ETag` or `Content-MD5` states for a copy. The latter may also describe the empty body.
+    private func expectedDigestOfCopy() throws(S3Error) -> Bytes? {
+        var digests = request.fields.values("etag").filter { !$0.isEmpty }.map { Self.digest(in: $0) ?? .empty }
+        digests += request.fields.values("content-md5").compactMap { Base64.decode($0) }
+            .filter { !$0.isEmpty && $0 != Digest.of(.empty, .md5) }
+        guard Set(digests).count <= 1 else { throw S3Error(.badDigest, "The ETag and Content-MD5 differ") }
+        return digests.first
     }
 
     /// Replaces an object's metadata. In a bucket with versions, this makes a new version.

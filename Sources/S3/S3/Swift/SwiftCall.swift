@@ -32,9 +32,10 @@ struct SwiftCall: Sendable {
         _ origin: RequestOrigin, _ store: S3Store
     ) throws(S3Error) {
         try SwiftQuery.check(query, of: request.method, on: resource)
+        let isOnOneObject = resource.key != nil && query["multipart-manifest"] != "delete"
         var translated = S3Request(method: request.method, target: request.target, fields: HeaderFields())
         translated.fields.add("x-amz-expected-bucket-owner", account.text)
-        for (name, value) in request.fields.all where !value.isEmpty {
+        for (name, value) in request.fields.all where !value.isEmpty || Self.isCondition(name) {
             let isOtherAccount =
                 ["x-copy-from-account", "destination-account"].contains(name)
                 && PercentCoding.decode(value) != "AUTH_\(account)"
@@ -42,6 +43,10 @@ struct SwiftCall: Sendable {
             guard !name.hasPrefix("x-amz-"), !Self.unsupportedHeaders.contains(name), !isOtherAccount, !isOtherPolicy
             else {
                 throw .notImplemented("The header \(name)")
+            }
+            // A condition is about one object.
+            guard !Self.isCondition(name) || ["GET", "HEAD"].contains(request.method) || isOnOneObject else {
+                throw .notImplemented("The header \(name) in a change of several objects, a container or an account")
             }
             if let suffix = Name(name).dropping(Self.metadataPrefix) {
                 guard !suffix.isEmpty else { throw S3Error(.invalidArgument, "Metadata needs a name") }
@@ -67,6 +72,11 @@ struct SwiftCall: Sendable {
             store: store, request: translated, address: Address(path: query.path), options: options, origin: origin,
             caller: caller,
             body: try RequestBody(body, of: translated, .whole(nil), nil))
+    }
+
+    /// A condition counts even if it is empty. Otherwise a script's unset variable would remove the protection.
+    private static func isCondition(_ name: String) -> Bool {
+        Conditions.headers.contains(name) || name == "x-if-delete-at"
     }
 
     static func digest(in tag: String) -> Bytes? { Bytes(hexadecimal: tag.filter { $0 != "\"" }) }

@@ -18,6 +18,8 @@ package enum S3Action: String, CaseIterable, Sendable {
     case getBucketPublicAccessBlock, putBucketPublicAccessBlock, getBucketOwnershipControls, putBucketOwnershipControls
     case getAccelerateConfiguration, getBucketLogging, getBucketNotification, getBucketRequestPayment
     case getReplicationConfiguration, getBucketWebsite, deleteBucketWebsite
+    case putAccelerateConfiguration, putBucketLogging, putBucketNotification, putBucketRequestPayment
+    case putReplicationConfiguration
     /// Only restricted keys distinguish these actions. Policies treat them as `listBucket` and `putObjectLegalHold`.
     case headBucket, liftLegalHold
 
@@ -32,10 +34,8 @@ package enum S3Action: String, CaseIterable, Sendable {
 
     /// The names of unimplemented actions. A policy may list them, but no request is ever checked for them.
     static let unimplementedNames = [
-        "CreateBucket", "ListAllMyBuckets", "GetObjectTorrent",
-        "GetObjectVersionTorrent", "RestoreObject", "PutAccelerateConfiguration", "PutBucketLogging",
-        "PutBucketNotification", "PutBucketRequestPayment", "PutBucketWebsite", "PutReplicationConfiguration",
-        "GetObjectVersionForReplication", "ReplicateObject", "ReplicateDelete", "ReplicateTags",
+        "CreateBucket", "ListAllMyBuckets", "GetObjectTorrent", "GetObjectVersionTorrent", "RestoreObject",
+        "PutBucketWebsite", "GetObjectVersionForReplication", "ReplicateObject", "ReplicateDelete", "ReplicateTags",
     ].map { "s3:" + $0.lowercased() }
 
     package var isListing: Bool { [.listBucket, .listBucketVersions, .listBucketMultipartUploads].contains(self) }

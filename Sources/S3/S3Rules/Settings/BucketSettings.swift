@@ -37,7 +37,9 @@ package final class BucketSettings: Sendable {
     package let faults: [String]
 
     /// Whether new objects are encrypted with the cluster's key.
-    package var encrypts: Bool { documents[.encryption] != nil }
+    package let encrypts: Bool
+    /// Whether new objects with a key of their client (SSE-C) are refused.
+    package let blocksClientKeys: Bool
 
     /// Throws the error for the client if a document is not valid.
     package init(_ documents: [Setting: Bytes], of bucket: Name) throws(S3Error) {
@@ -67,7 +69,7 @@ package final class BucketSettings: Sendable {
         _ = try xml(.tagging) { document throws(S3Error) in
             try TagSet.parseTags(in: document, atMost: TagSet.maxPerBucket)
         }
-        _ = try xml(.encryption, Self.checkEncryption)
+        (encrypts, blocksClientKeys) = try xml(.encryption, Self.parseEncryption) ?? (false, false)
         _ = try xml(.ownershipControls, Self.checkOwnership)
     }
 
@@ -90,16 +92,25 @@ package final class BucketSettings: Sendable {
         return (mode, UInt64(days ?? number * 365 + (number + 3) / 4))
     }
 
-    private static func checkEncryption(_ document: XMLElement) throws(S3Error) {
+    private static func parseEncryption(_ document: XMLElement) throws(S3Error) -> (Bool, Bool)? {
         try document.expect("ServerSideEncryptionConfiguration", ["Rule"])
-        guard let rule = document["Rule"], let method = rule["ApplyServerSideEncryptionByDefault"] else {
-            throw .malformed
+        guard let rule = document["Rule"] else { throw .malformed }
+        try rule.expect(nil, ["ApplyServerSideEncryptionByDefault", "BlockedEncryptionTypes", "BucketKeyEnabled"])
+        let (method, blocked) = (rule["ApplyServerSideEncryptionByDefault"], rule["BlockedEncryptionTypes"])
+        guard method != nil || blocked != nil else { throw .malformed }
+        try blocked?.expect(nil, [], repeated: ["EncryptionType"])
+        let types = Set(blocked?.children.map { $0.text.filter { !$0.isWhitespace } } ?? [])
+        guard types.isSubset(of: ["NONE"]) || types == ["SSE-C"] else {
+            throw S3Error(.malformedXML, "EncryptionType is either NONE or SSE-C")
         }
-        try rule.expect(nil, ["ApplyServerSideEncryptionByDefault", "BucketKeyEnabled"])
-        try method.expect(nil, ["SSEAlgorithm", "KMSMasterKeyID"])
-        guard method.trimmedText("SSEAlgorithm") == "AES256", method.trimmedText("KMSMasterKeyID") ?? "" == "" else {
-            throw S3Error(.notImplemented, "There is no key management service: use the algorithm AES256")
+        if let method {
+            try method.expect(nil, ["SSEAlgorithm", "KMSMasterKeyID"])
+            guard method.trimmedText("SSEAlgorithm") == "AES256", method.trimmedText("KMSMasterKeyID") ?? "" == ""
+            else {
+                throw S3Error(.notImplemented, "There is no key management service: use the algorithm AES256")
+            }
         }
+        return (method != nil, types == ["SSE-C"])
     }
 
     private static func checkOwnership(_ document: XMLElement) throws(S3Error) {
