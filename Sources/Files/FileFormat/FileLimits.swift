@@ -8,6 +8,8 @@ package enum FileLimits {
     package static let depth = 4096
     /// The maximum number of hard links to a file.
     package static let links: UInt32 = 1 << 20
+    /// How many hard links an inode records besides the newest.
+    package static let otherLinks = 15
     /// The maximum total size of a file's extended attributes. It is slightly above Linux's limit for one value.
     package static let attributes = 68 << 10
     /// A file is a series of objects of this size.

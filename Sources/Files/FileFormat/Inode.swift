@@ -55,6 +55,14 @@ package struct InodeNumber: Hashable, Comparable, Sendable, CustomStringConverti
 
 /// A file, a directory or another node. Times are nanoseconds since 1970.
 package struct Inode: Equatable, Sendable {
+    /// A name in a directory.
+    package struct Link: Equatable, Sendable {
+        package var parent: InodeNumber
+        package var name: Bytes
+
+        package init(_ name: Bytes, in parent: InodeNumber) { (self.parent, self.name) = (parent, name) }
+    }
+
     package var mode: UInt32
     package var uid: UInt32
     package var gid: UInt32
@@ -84,10 +92,11 @@ package struct Inode: Equatable, Sendable {
     package var needsTruncation = false
     /// The tokens of the sessions that might have written data beyond the recorded size.
     package var writers: [UInt64] = []
-    /// The parent directory and the name in it. For a file, they refer to its newest link, and are cleared when that
-    /// link is removed.
+    /// The parent directory and the name in it. For a file, they refer to its newest recorded link.
     package var parent = InodeNumber.none
     package var name = Bytes.empty
+    /// More links of a file, the oldest first. Empty below level 12.
+    package var otherLinks: [Link] = []
     package var linkTarget = Bytes.empty
     package var attributes = ExtendedAttributes()
     package var attributesVersion: UInt64 = 1
@@ -105,8 +114,25 @@ package struct Inode: Equatable, Sendable {
     /// The bytes that count for a quota.
     package var usedBytes: UInt64 { isRegular ? size : 0 }
 
+    /// The links that the inode knows, the newest first. There may be more.
+    package var recordedLinks: [Link] { parent == .none ? [] : [Link(name, in: parent)] + otherLinks.reversed() }
+
+    /// Records a new link. With `keepsOthers`, the former newest link stays too, if there is room.
+    package mutating func record(_ link: Link, keepsOthers: Bool) {
+        if keepsOthers, parent != .none, otherLinks.count < FileLimits.otherLinks {
+            otherLinks.append(Link(name, in: parent))
+        }
+        (parent, name) = (link.parent, link.name)
+    }
+
+    package mutating func forget(_ link: Link) {
+        guard link == Link(name, in: parent) else { return otherLinks.removeAll { $0 == link } }
+        let next = otherLinks.popLast()
+        (parent, name) = (next?.parent ?? .none, next?.name ?? .empty)
+    }
+
     package init(from reader: inout ByteReader) throws(WireError) {
-        self = try reader.versioned("inode", supported: 1) { r, _ throws(WireError) in
+        self = try reader.versioned("inode", supported: 2) { r, version throws(WireError) in
             var inode = Inode(
                 mode: try r.readVarint(), uid: try r.readVarint(), gid: try r.readVarint(), time: try r.readU64())
             (inode.modified, inode.accessed) = (
@@ -127,13 +153,17 @@ package struct Inode: Equatable, Sendable {
             inode.linkTarget = try r.readVarintPrefixed(atMost: FileLimits.linkTarget)
             inode.attributes.encoded = try r.readVarintPrefixed(atMost: FileLimits.attributes)
             inode.attributesVersion = try r.readVarint()
+            for _ in 0..<(version < 2 ? 0 : try r.readU8()) {
+                let parent = InodeNumber(try r.readVarint())
+                inode.otherLinks.append(Link(try r.readVarintPrefixed(atMost: FileLimits.name), in: parent))
+            }
             return inode
         }
     }
 
     /// The encoding is compact, because its size determines how many inodes fit in the cache.
     package func encode(into writer: inout ByteWriter) {
-        writer.versioned(1) { w in
+        writer.versioned(otherLinks.isEmpty ? 1 : 2) { w in
             w.writeVarint(mode)
             w.writeVarint(uid)
             w.writeVarint(gid)
@@ -160,11 +190,20 @@ package struct Inode: Equatable, Sendable {
             w.writeVarintPrefixed(linkTarget)
             w.writeVarintPrefixed(attributes.encoded)
             w.writeVarint(attributesVersion)
+            guard !otherLinks.isEmpty else { return }
+            w.writeU8(UInt8(otherLinks.count))
+            for link in otherLinks {
+                w.writeVarint(link.parent.rawValue)
+                w.writeVarintPrefixed(link.name)
+            }
         }
     }
 
     /// An estimate for allocating the buffer.
-    package var encodedSize: Int { 100 + 8 * writers.count + name.count + linkTarget.count + attributes.encoded.count }
+    package var encodedSize: Int {
+        100 + 8 * writers.count + name.count + linkTarget.count + attributes.encoded.count
+            + otherLinks.reduce(0) { $0 + 10 + $1.name.count }
+    }
 }
 
 /// The extended attributes of an inode, in the CephFS wire format.

@@ -290,6 +290,11 @@ package final class FileTree {
         return names.reversed()
     }
 
+    /// The paths of a file's other links. See `path`.
+    package func otherPaths(of inode: Inode, at generation: UInt64? = nil) throws -> [[Bytes]] {
+        try inode.otherLinks.compactMap { link in try path(of: link.parent, at: generation).map { $0 + [link.name] } }
+    }
+
     // MARK: History
 
     /// The generation in which a row of the tree was written.

@@ -26,6 +26,9 @@ import Wire
                 [number(), number()], InodeNumber(number()), number()
             )
             (inode.name, inode.linkTarget) = (Bytes(repeating: 1, count: 255), Bytes("target"))
+            if Bool.random(using: &random) {
+                inode.otherLinks = [Inode.Link(Bytes("other"), in: InodeNumber(number()))]
+            }
             var reader = ByteReader(.encoding { inode.encode(into: &$0) })
             #expect(try Inode(from: &reader) == inode)
         }

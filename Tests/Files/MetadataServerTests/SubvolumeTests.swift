@@ -40,6 +40,16 @@ import Wire
         #expect(try client.list("anna").keys.sorted() == ["kept"] && world.command("fs check").errno == 0)
     }
 
+    @Test(arguments: ["protect", "unprotect"], 1...2) func protectingASnapshotDoesNothing(verb: String, ranks: Int)
+        throws
+    {
+        let world = World(Seeded(seed: 1), ranks: ranks), arguments = ["sub_name": "anna", "snap_name": "s"]
+        #expect(try world.command("fs subvolume snapshot \(verb)", arguments).errno == ENOENT)
+        for command in ["create", "snapshot create", "snapshot \(verb)", "snapshot rm"] {
+            #expect(try world.command("fs subvolume \(command)", arguments).errno == 0)
+        }
+    }
+
     @Test func removedFileIsFoundByItsNumberInASnapshot() throws {
         let world = World(Seeded(seed: 1)), client = world.addClient()
         for name in ["a", "b"] { try client.call(.mkdir, name) }

@@ -100,6 +100,20 @@ def test_files_of_a_snapshot_are_found_by_number(files, rank):
         assert read("changed") == "ESTALE"
 
 
+def test_files_with_hard_links_are_found_by_number(files):
+    with files.library() as client:
+        client.mkdir("/web", 0o755)
+        for name in "/web/f", "/web/c":
+            client.write(client.open(name, "w", 0o644), name.encode(), 0)
+        client.link("/web/f", "/web/g")
+        client.unlink("/web/g")
+        client.link("/web/c", "/outside")
+        numbers = {name: client.stat(name).st_ino for name in ("/web/f", "/web/c")}
+    files.authorize("web", "/web", "rw")
+    for name, number in numbers.items():
+        assert files.clients.run(sys.executable, "-c", BY_NUMBER, "web", "/web", number, 2**64 - 2).strip() == name
+
+
 def test_recursive_time_follows_a_change_far_below(files):
     files.create_tree("/d")
     (writer, _), (backup, _) = files.mount(), files.mount()

@@ -84,3 +84,16 @@ def test_subvolume_above_its_quota_is_cloned_and_resized(files):
     subvolume("resize", "files", "copy", 40 * MIB)
     wait_until("the mount has the new quota", lambda: capacity() == 40 * MIB)
     (path / "second").write_bytes(data)
+
+
+def test_one_attribute_sets_both_quotas(files):
+    import cephfs  # The smoke tests run without it.
+
+    files.fs("subvolume", "create", "files", "anna")
+    with files.library() as client:
+        root = files.path_of("anna")
+        client.setxattr(root, "ceph.quota", b"max_bytes=100000000 max_files=100", 0)
+        client.setxattr(root, "ceph.quota", b"max_files=50", 0)
+        with pytest.raises(cephfs.InvalidValue):
+            client.setxattr(root, "ceph.quota", b"max_bytes=1 max_files=many", 0)
+        assert client.getxattr(root, "ceph.quota") == b"max_bytes=100000000 max_files=50"

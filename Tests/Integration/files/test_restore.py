@@ -128,3 +128,14 @@ def test_restored_subvolume_keeps_its_path_and_key_while_its_rank_is_removed(fil
     assert not os.listdir(top / "home")
     Command(files.workspace, "umount")(top)
     wait_until("the objects are purged", lambda: not files.objects("--all"))
+
+
+@pytest.mark.only_nacre("Ceph's `fs authorize` knows no namespaces")
+def test_key_is_authorized_again_for_a_new_subvolume_at_its_path(files):
+    for index, options in enumerate([["--namespace-isolated"], ["--namespace-isolated"], []]):
+        files.fs("subvolume", "create", "files", "anna", *options)
+        assert ("must mount again" in files.authorize("anna", files.path_of("anna"), "rw")) == (index > 0)
+        write(files, "text", "anna")
+        assert read(files, "anna") == "text"
+        files.fs.refused("authorize", "files", "client.anna", files.path_of("anna"), "r", status=errno.EINVAL)
+        files.fs("subvolume", "rm", "files", "anna")

@@ -263,7 +263,9 @@ final class ConsistencyCheck {
                 let name = Bytes(number.description)
                 guard try tree.entry(name, in: directory) == nil else { return false }
                 try core.capabilities.require(.entries(of: directory), .links(of: number), for: operation)
-                try core.change(number, at: time, by: operation) { $0.links = 1 }
+                try core.change(number, at: time, by: operation) {
+                    ($0.links, $0.parent, $0.otherLinks) = (1, .none, [])
+                }
                 try core.addEntry(name, in: directory, for: number, at: time, by: operation)
                 return true
             }

@@ -67,7 +67,8 @@ struct SubvolumeCommand {
                 Name(try core.displayPath(try requireCompleteSubvolume().root)),
                 try requireCompleteSubvolume().namespace,
             ])
-        case "subvolume authorized_list": _ = try subvolume()
+        case "subvolume authorized_list", "subvolume snapshot protect", "subvolume snapshot unprotect":
+            _ = try subvolume()
         case "subvolumegroup info": return try groupInfo()
         case "subvolumegroup pin": try pinGroup()
         case "subvolumegroup resize": return try resizeGroup()

@@ -243,6 +243,7 @@ final class SubvolumeWorker: ServerComponent {
         var inode = try tree.inode(owner, in: row.value)
         guard inode.links > 0 else { return (0, 0) }
         (inode.parent, inode.writers, inode.needsTruncation) = (numberInClone(inode.parent), [], false)
+        inode.otherLinks = inode.otherLinks.map { Inode.Link($0.name, in: numberInClone($0.parent)) }
         inode.maxSize = min(inode.maxSize, FileLimits.roundUpToObjectSize(inode.size))
         if number == clone.root {
             let placeholder = try tree.existingInode(number)

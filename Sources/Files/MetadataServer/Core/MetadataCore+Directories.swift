@@ -20,7 +20,9 @@ extension MetadataCore {
     func addEntry(
         _ name: Bytes, in directory: InodeNumber, for number: InodeNumber, at time: UInt64, by operation: Operation
     ) throws {
-        try change(number, at: time, by: operation) { ($0.parent, $0.name) = (directory, name) }
+        try change(number, at: time, by: operation) {
+            $0.record(Inode.Link(name, in: directory), keepsOthers: environment.level.supports(.recordedLinks))
+        }
         try setEntry(
             name, in: directory, to: DirectoryEntry(number, isDirectory: try tree.existingInode(number).isDirectory),
             at: time, by: operation)
@@ -48,7 +50,7 @@ extension MetadataCore {
         try change(number, at: time, by: operation) { inode in
             isDirectory = inode.isDirectory
             if unlinks { inode.links -= min(inode.links, 1) }
-            if inode.parent == directory, inode.name == name { (inode.parent, inode.name) = (.none, .empty) }
+            inode.forget(Inode.Link(name, in: directory))
         }
         try clearEntry(name, in: directory, isDirectory: isDirectory, at: time, by: operation)
     }

@@ -89,26 +89,50 @@ extension Request {
         throws
         -> Outcome
     {
-        guard name == "ceph.quota.max_bytes" || name == "ceph.quota.max_files" else {
-            throw FileError(text == nil ? ENODATA : EOPNOTSUPP)
-        }
-        guard let quota = UInt64(sizeWithUnit: text ?? "0") else { throw FileError(EINVAL) }
+        let quotas = try Self.parseQuotas(name, text)
         guard resolved.access.contains(.quotas) else { throw FileError(EACCES) }
         let subvolume = try tree.subvolume(of: number)
         guard number == subvolume.root else {
-            if quota == 0 { return Outcome(target: resolved) }
+            if quotas.values.allSatisfy({ $0 == 0 }) { return Outcome(target: resolved) }
             core.environment.log(
                 "\(session.name) has tried to set a quota on \(try core.displayPath(number)): only the root of a subvolume has one, see `nacre fs subvolume create`"
             )
             throw FileError(EPERM)
         }
         try tree.update(subvolume: subvolume.id) {
-            if name.hasSuffix("bytes") { $0.quotaBytes = quota } else { $0.quotaFiles = quota }
+            ($0.quotaBytes, $0.quotaFiles) = (
+                quotas["max_bytes"] ?? $0.quotaBytes, quotas["max_files"] ?? $0.quotaFiles
+            )
         }
         try change(number)
         tree.changedQuotas.insert(subvolume.id)
         if core.rank > 0 { core.call(rank: 0, RankCall.poll.rawValue, ["sender": "\(core.rank)"]) { _ in } }
         return Outcome(target: resolved)
+    }
+
+    /// The limits that an attribute sets, by their names. `ceph.quota` has pairs such as `max_bytes=1G max_files=100`.
+    /// Removing an attribute sets its limits to 0.
+    private static func parseQuotas(_ name: String, _ text: String?) throws -> [String: UInt64] {
+        let limits = ["max_bytes", "max_files"]
+        let pairs: [[String]]
+        if name == "ceph.quota" {
+            pairs =
+                text?.split(whereSeparator: \.isWhitespace).map { $0.split(separator: "=").map(String.init) }
+                ?? limits.map { [$0, "0"] }
+        } else if let limit = limits.first(where: { name == "ceph.quota.\($0)" }) {
+            pairs = [[limit, text ?? "0"]]
+        } else {
+            throw FileError(text == nil ? ENODATA : EOPNOTSUPP)
+        }
+        var quotas: [String: UInt64] = [:]
+        for pair in pairs {
+            guard pair.count == 2, limits.contains(pair[0]), let value = UInt64(sizeWithUnit: pair[1]) else {
+                throw FileError(EINVAL)
+            }
+            quotas[pair[0]] = value
+        }
+        guard !quotas.isEmpty else { throw FileError(EINVAL) }
+        return quotas
     }
 }
 

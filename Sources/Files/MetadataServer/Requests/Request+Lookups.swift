@@ -77,7 +77,9 @@ extension Request {
         // Refuse directories for libcephfs. Its later requests would omit the snapshot, and so show the live files.
         guard inode.links > 0, !inode.isDirectory || session.isLinux else { throw FileError(ESTALE) }
         let path = try tree.path(of: number, at: snapshot.generation) ?? tree.path(of: subvolume.root) ?? []
-        guard let access = session.grants?.access(to: path), access.contains(.read) else { throw FileError(EACCES) }
+        let paths = [path] + (try tree.otherPaths(of: inode, at: snapshot.generation))
+        let access = paths.reduce(Access()) { $0.union(session.grants?.access(to: $1) ?? []) }
+        guard access.contains(.read) else { throw FileError(EACCES) }
         return Outcome(target: ResolvedPath(target: number, snapshot: snapshot, access: access, directoryAccess: []))
     }
 
@@ -85,11 +87,16 @@ extension Request {
         let (resolved, _, inode) = try resolveExisting(message.path)
         guard inode.parent != .none, resolved.snapshot == nil else { throw FileError(ESTALE) }
         guard message.operation == .lookupName else {
-            return Outcome(target: try resolveExisting(.init(inode.parent)).resolved)
+            let readable = try inode.recordedLinks.first { link in
+                try tree.path(of: link.parent).flatMap { session.grants?.access(to: $0) }?.contains(.read) == true
+            }
+            return Outcome(target: try resolveExisting(.init(readable?.parent ?? inode.parent)).resolved)
         }
         // Linux treats a reply with a different parent as a fatal error.
-        guard inode.parent == message.secondPath.base else { throw FileError(ESTALE) }
-        let named = try resolveExisting(.init(inode.parent, inode.name)).resolved
+        guard let link = inode.recordedLinks.first(where: { $0.parent == message.secondPath.base }) else {
+            throw FileError(ESTALE)
+        }
+        let named = try resolveExisting(.init(link.parent, link.name)).resolved
         guard named.entry != nil, named.target == resolved.target else { throw FileError(ESTALE) }
         return Outcome(entry: named, target: named)
     }

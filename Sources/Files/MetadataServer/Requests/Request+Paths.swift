@@ -113,6 +113,7 @@ extension Request {
         guard let grants = session.grants else { throw FileError(EACCES) }
         let known = try tree.path(of: base)
         var access = grants.access(to: try known ?? tree.path(of: try tree.subvolume(of: base).root) ?? [])
+        for path in try tree.otherPaths(of: inode) { access.formUnion(grants.access(to: path)) }
         // A client keeps its access to a file that was renamed or unlinked, and to a directory that was removed.
         if !inode.isDirectory || known == nil, let capability = core.capabilities[base, session] {
             access.formUnion(capability.mayWrite ? [.read, .write] : .read)

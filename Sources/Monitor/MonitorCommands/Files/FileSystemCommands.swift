@@ -171,11 +171,19 @@ package enum FileSystemCommands {
             ]
             try Capabilities.validate(granted)
             var entry = Keyring.Entry(name: name, secret: view.newSecret(for: name), capabilities: granted)
-            if let existing = draft.records.entity(name) {
-                guard existing.capabilities == granted else {
+            var messages: [String] = []
+            if var existing = draft.records.entity(name) {
+                // A subvolume that is created again at the same path has another namespace.
+                guard PathGrant.areEqualExceptForNamespaces(existing.capabilities, granted) else {
                     throw CommandFailure(
                         EINVAL,
                         "\(name) exists with other rights: change them with `auth caps`, or remove it with `auth rm`")
+                }
+                if existing.capabilities != granted {
+                    existing.capabilities = granted
+                    draft.set(existing)
+                    messages.append(
+                        "\(name) now reaches the data that is at its paths today: its clients must mount again")
                 }
                 entry = existing
             } else {
@@ -184,10 +192,11 @@ package enum FileSystemCommands {
             entry.capabilities = [:]
             var result = CommandResult([EntityReport(entry)])
             if namespaces.indices.contains(where: { namespaces[$0].isEmpty && capabilities[2 * $0] != "/" }) {
-                result.message =
+                messages.append(
                     "data is not isolated: this key can reach the content of all files in '\(fileSystem)'; "
-                    + "use a subvolume with --namespace-isolated to prevent that"
+                        + "use a subvolume with --namespace-isolated to prevent that")
             }
+            if !messages.isEmpty { result.message = messages.joined(separator: "\n") }
             return result
         }
     }

@@ -22,4 +22,16 @@ struct PathGrant {
         let scope = namespace.isEmpty ? "" : " namespace=\(namespace)"
         data = "allow \(rights.prefix(2))\(scope) tag cephfs data=\(fileSystem)"
     }
+
+    /// Whether the capabilities of two keys differ at most in the subvolumes whose data they reach.
+    static func areEqualExceptForNamespaces(_ one: [String: String], _ other: [String: String]) -> Bool {
+        func dataGrants(_ capabilities: [String: String]) -> Set<[Substring]> {
+            Set(
+                (capabilities["osd"] ?? "").split(separator: ",").map {
+                    $0.split(separator: " ").filter { !$0.hasPrefix("namespace=fsvolumens_") }
+                })
+        }
+        return one.filter { $0.key != "osd" } == other.filter { $0.key != "osd" }
+            && dataGrants(one) == dataGrants(other)
+    }
 }

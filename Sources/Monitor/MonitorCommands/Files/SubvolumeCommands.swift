@@ -9,7 +9,8 @@ enum SubvolumeCommands {
         ListValues.self, RemoveValue.self, CreateSnapshot.self, ListSnapshots.self, SnapshotInfo.self,
         RemoveSnapshot.self, Clone.self, SetSnapshotValue.self, GetSnapshotValue.self, ListSnapshotValues.self,
         RemoveSnapshotValue.self, CloneStatus.self, CancelClone.self, Pin.self, Exist.self, GroupExist.self,
-        PinGroup.self, GroupInfo.self, ResizeGroup.self, EvictKey.self,
+        PinGroup.self, GroupInfo.self, ResizeGroup.self, EvictKey.self, ProtectSnapshot.self,
+        UnprotectSnapshot.self,
     ]
 
     struct Check: RelayedCommand {
@@ -225,6 +226,22 @@ enum SubvolumeCommands {
         @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
         @OptionGroup var group: GroupOption
         @Flag(help: "Succeed if it does not exist.") var force = false
+    }
+
+    struct ProtectSnapshot: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolume snapshot protect", "Do nothing, as in Ceph: a clone protects its snapshot by itself.")
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
+        @OptionGroup var group: GroupOption
+    }
+
+    struct UnprotectSnapshot: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolume snapshot unprotect", "Do nothing, as in Ceph: a clone protects its snapshot by itself.")
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
+        @OptionGroup var group: GroupOption
     }
 
     struct Clone: RelayedCommand {
