@@ -19,7 +19,7 @@ package struct LostRanges: Hashable, Sendable {
 
     /// Adds a loss of an image that has these snapshots, oldest first.
     package mutating func add(_ lost: RangeSet<UInt64>, snapshots: [SnapID]) {
-        guard let oldest = snapshots.first, let newest = snapshots.last else { return }
+        let (oldest, newest) = (snapshots.first ?? .none, snapshots.last ?? .none)
         (ranges, newestSnapshot) = (changed(since: oldest).union(lost), max(newest, newestSnapshot))
         let gaps = zip(ranges.ranges, ranges.ranges.dropFirst()).map { $0.upperBound..<$1.lowerBound }
         let closest = gaps.sorted { $0.upperBound - $0.lowerBound < $1.upperBound - $1.lowerBound }

@@ -266,3 +266,7 @@ def test_next_backup_and_diffs_follow_a_revert(start_pool, workspace):
     nacre("backup", "create", "pool/disk", "--to", "usb")
     nacre("backup", "restore", "usb", "pool/disk", "--as", "pool/restored")
     Disk(images, "restored", disk.content).check()
+    images.rbd("migration", "prepare", "disk", "moved")
+    images.rbd("migration", "execute", "moved")
+    images.rbd("migration", "commit", "moved")
+    assert images.rbd.json("diff", "--from-snap", "before", "moved") == changes

@@ -114,6 +114,14 @@ public struct ImageHeader: Hashable, Sendable {
         lostRanges?.changed(since: snapshot) ?? RangeSet()
     }
 
+    /// The entry that records lost ranges for diffs from all snapshots up to `newest`; nil without ranges.
+    package func entry(recordingLoss ranges: RangeSet<UInt64>, through newest: SnapID) -> KeyValue? {
+        guard !ranges.isEmpty else { return nil }
+        var lost = lostRanges ?? LostRanges()
+        lost.add(ranges, snapshots: snapshots.map(\.id) + [newest])
+        return KeyValue(ImageNaming.lostRanges, lost.encoded)
+    }
+
     /// The snap context for writes.
     package var context: SnapContext {
         SnapContext(sequence: SnapID(snapshotSequence), snaps: snapshots.reversed().map(\.id)) ?? .none

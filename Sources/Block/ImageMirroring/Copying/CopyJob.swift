@@ -58,7 +58,7 @@ struct CopyJob {
         precondition(isResumable || start == 0, "an unverified diff for \(copy.label) resumes at \(start)")
         try await write(
             difference.to.size, from: start, isEmpty: difference.from == nil && !difference.sharesParent, read)
-        try await takeEndSnapshot(difference)
+        try await takeEndSnapshot(difference, repaired: start == 0 ? difference.lostRanges : RangeSet())
     }
 
     /// Turns a partly applied diff into the part of `difference` before `offset`. `read` writes where they differ.
@@ -122,17 +122,21 @@ struct CopyJob {
         return 0
     }
 
-    /// Step 3: takes the diff's end snapshot on the copy.
-    private mutating func takeEndSnapshot(_ difference: Difference) async throws(RBDError) {
+    /// Step 3: takes the diff's end snapshot on the copy. What the copy has lost and the diff has not `repaired` stays on
+    /// record for the next diff.
+    private mutating func takeEndSnapshot(_ difference: Difference, repaired: RangeSet<UInt64>) async throws(RBDError) {
         let (copy, to) = (copy, difference.to)
         var next = copy.mirror
         next.content = .equal(to.created)
-        try await copy.reloaded().vacateName(to.name, as: actor)
+        let now = try await copy.reloaded(), header = now.info.header
+        let lost = header.lostRanges(since: header.snapshots.last?.id ?? .none).subtracting(repaired)
+        try await now.vacateName(to.name, as: actor)
         _ = try await AtomicSnapshots(store).takeSealedSnapshots(of: [copy.info], as: to.name) { _, snapshot in
             (snapshot.created, snapshot.isProtected) = (to.created, to.isProtected)
             let mark = difference.scheduledTime.map { ScheduledSnapshots.scheduledMark(ofCopy: snapshot.id, for: $0) }
-            return copy.steps(storing: next)
-                + [difference.annotation?.step(for: snapshot), mark.map { .setOmap(entries: [$0]) }].compactMap(\.self)
+            let entries = [mark, header.entry(recordingLoss: lost, through: snapshot.id)].compactMap(\.self)
+            return copy.steps(storing: next) + [difference.annotation?.step(for: snapshot)].compactMap(\.self)
+                + entries.map { ObjectOperation.setOmap(entries: [$0]) }
         }
         let sealed = try await copy.reloaded()
         guard sealed.mirror == next else { throw .contended(copy.label) }

@@ -115,13 +115,15 @@ extension PoolMirror {
 
     // MARK: Clones
 
-    /// The parent of a source snapshot; nil unless that parent is mirrored and in the same pool and namespace.
+    /// The parent of a source snapshot; nil unless that parent is mirrored and in the same pool and namespace. Also nil if
+    /// it has lost data, because it then differs from its copy.
     private func parent(of snapshot: ImageSnapshot?, of source: MirroredImage) async throws(RBDError) -> (
         image: MirroredImage, snapshot: ImageSnapshot
     )? {
         let there = source.store
         guard let parent = snapshot?.parent, parent.pool == there.poolID, parent.namespace == there.namespace,
             let name = try await there.name(of: parent.id), let header = try await there.header(of: parent.id, name),
+            header.lostRanges(since: parent.snap).isEmpty,
             let image = MirroredImage(ImageInfo(name: name, id: parent.id, header: header), in: there),
             let found = image.snapshots.first(where: { $0.id == parent.snap && $0.service == nil })
         else { return nil }
@@ -134,6 +136,7 @@ extension PoolMirror {
         guard let (parent, snapshot) = try await parent(of: source.snapshots.first, of: source) else { return nil }
         let copy = try await ListedImage(parent.mirror.globalID, in: store).image
         if let copy, let own = copy.counterpart(of: snapshot) {
+            guard copy.info.header.lostRanges(since: own.id).isEmpty else { return nil }
             return Parent(
                 image: copy.info.name, snapshot: own.name, hasWholeObjects: source.info.header.hasWholeObjects)
         }
@@ -152,7 +155,8 @@ extension PoolMirror {
             own.overlap >= min(sourceParent.overlap, snapshot.size),
             let (_, wanted) = try await parent(of: snapshot, of: source)
         else { return false }
-        let snapshots = try await store.header(of: own.id, Name(own.id))?.snapshots ?? []
-        return snapshots.contains { $0.id == own.snap && $0.created == wanted.created }
+        guard let header = try await store.header(of: own.id, Name(own.id)), header.lostRanges(since: own.snap).isEmpty
+        else { return false }
+        return header.snapshots.contains { $0.id == own.snap && $0.created == wanted.created }
     }
 }

@@ -27,18 +27,23 @@ package enum ImageLosses {
     package static func record(objects numbers: [UInt64], ofID id: String, in store: ImageStore)
         async throws(RBDError) -> Bool
     {
-        guard let header = try await store.header(of: id, Name(id)), !header.snapshots.isEmpty else { return true }
+        guard let header = try await store.header(of: id, Name(id)), mayHaveCopies(header) else { return true }
         guard await store.pool.level.supports(.lostRanges) else { return false }
         let ranges = numbers.flatMap { header.layout.ranges(of: 0..<header.objectSize, in: $0) }
         try await record(RangeSet(ranges), at: ImagePlace(id, in: store), from: store)
         return true
     }
 
+    /// A mirror's copy has no snapshot until its first diff is complete.
+    private static func mayHaveCopies(_ header: ImageHeader) -> Bool {
+        !header.snapshots.isEmpty || header.mirror != nil
+    }
+
     private static func record(_ ranges: RangeSet<UInt64>, at place: ImagePlace, from store: ImageStore)
         async throws(RBDError)
     {
         for _ in 0..<ImageLimits.attempts {
-            guard let (there, info) = try await store.image(at: place), !info.header.snapshots.isEmpty else { return }
+            guard let (there, info) = try await store.image(at: place), mayHaveCopies(info.header) else { return }
             var lost = info.header.lostRanges ?? LostRanges()
             lost.add(ranges, snapshots: info.header.snapshots.map(\.id))
             let steps: [ObjectOperation] = .swap(

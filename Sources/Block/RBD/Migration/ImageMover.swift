@@ -391,6 +391,12 @@ public struct ImageMover: Sendable {
             entries.append(KeyValue(ImageNaming.snapshotLimit, ImageNaming.number(limit)))
         }
         if let created = old.info.header.created { entries.append(KeyValue(ImageNaming.created, created.encoded)) }
+        if let oldest = old.info.header.snapshots.first, let newest = new.info.header.snapshots.last,
+            let loss = new.info.header.entry(
+                recordingLoss: old.info.header.lostRanges(since: oldest.id), through: newest.id)
+        {
+            entries.append(loss)
+        }
         let origin = old.info.header.origin ?? "\(old.store.pool.id.rawValue).\(old.info.id)"
         entries.append(KeyValue(ImageNaming.origin, ImageNaming.string(origin)))
         let scheduled = try await old.store.entries(of: header, prefix: ImageNaming.scheduledPrefix, "its snapshots") {

@@ -23,19 +23,21 @@ import RBD
         #expect(isDone)
     }
 
-    private func serve() async {
+    /// Runs the services of both sites during `body`, and for another minute.
+    private func serve(during body: () async throws -> Void = {}) async throws {
         let processes = (0..<2).map { sites.process("service", at: $0) }
         for process in processes {
             let worker = PoolWorker(process, name: "service") { _ in }
             process.task = sites.time.begin { await worker.run() }
         }
+        try await body()
         await sites.time.pause(60_000)
         for process in processes { process.kill() }
     }
 
     /// The second object of the image, which has 4 KiB.
-    private func object(in store: ImageStore) async throws -> ObjectName {
-        ImageNaming.dataObject(prefix: Array(try await store.info("disk").header.objectPrefix.utf8), number: 1)
+    private func object(of name: Name = "disk", in store: ImageStore) async throws -> ObjectName {
+        ImageNaming.dataObject(prefix: Array(try await store.info(name).header.objectPrefix.utf8), number: 1)
     }
 
     /// Like a revert, a write without snapshots changes all versions of the object.
@@ -53,20 +55,62 @@ import RBD
         try await replace(with: "new", in: store)
     }
 
+    /// Both sites have the disk, and its snapshot `gold`.
+    private func mirrorDisk() async throws -> [PoolMirror] {
+        let mirrors = (0..<2).map { PoolMirror(sites.process("operator", at: $0)) }
+        for site in 0..<2 { try await mirrors[site].enable(.image, siteName: TwoSites.token(site).name) }
+        try await mirrors[1].pair(with: TwoSites.token(0), as: TwoSites.token(1))
+        try await createDisk(in: mirrors[0].store)
+        try await Images(mirrors[0].store).createSnapshot("gold", of: "disk")
+        try await mirrors[0].enable("disk")
+        try await serve()
+        return mirrors
+    }
+
+    private func content(of name: Name = "disk", in store: ImageStore) async throws -> [Bytes] {
+        try await store.pool.perform([.read(offset: 0, length: 3)], on: try await object(of: name, in: store))
+    }
+
     @Test(arguments: [(0, "old"), (1, "new")]) func nextRoundMakesTheCopyEqualAgain(site: Int, expected: String) {
         run {
-            let mirrors = (0..<2).map { PoolMirror(sites.process("operator", at: $0)) }
-            for site in 0..<2 { try await mirrors[site].enable(.image, siteName: TwoSites.token(site).name) }
-            try await mirrors[1].pair(with: TwoSites.token(0), as: TwoSites.token(1))
-            try await createDisk(in: mirrors[0].store)
-            try await mirrors[0].enable("disk")
-            await serve()
+            let mirrors = try await mirrorDisk()
             try await lose(in: mirrors[site].store)
             _ = try await mirrors[0].snapshot("disk")
-            await serve()
-            let copy = mirrors[1].store
-            let outputs = try await copy.pool.perform([.read(offset: 0, length: 3)], on: try await object(in: copy))
-            #expect(outputs == [Bytes(expected)])
+            try await serve()
+            #expect(try await content(in: mirrors[1].store) == [Bytes(expected)])
+        }
+    }
+
+    @Test func copyThatLosesAnObjectDuringARoundIsRepairedByTheNext() {
+        run {
+            let mirrors = try await mirrorDisk(), writer = sites.process("writer", at: 0).local()
+            // With this limit, the round takes four seconds.
+            try await Images(mirrors[1].store).setForPool(ImageSetting.mirrorRate.name, to: "1024")
+            try await writer.withImage("disk", at: nil, as: .user) { image, _ throws(RBDError) in
+                _ = await image.begin(.write(offset: 0, data: Bytes(repeating: 1, count: 4096))).outcome
+            }
+            _ = try await mirrors[0].snapshot("disk")
+            try await serve {
+                while case .equal? = try await mirrors[1].store.info("disk").header.mirror?.content {
+                    await sites.time.pause(100)
+                }
+                try await lose(in: mirrors[1].store)
+            }
+            #expect(try await content(in: mirrors[1].store) == [Bytes("old")])
+            _ = try await mirrors[0].snapshot("disk")
+            try await serve()
+            #expect(try await content(in: mirrors[1].store) == [Bytes("new")])
+        }
+    }
+
+    @Test(arguments: [(0, "old"), (1, "new")]) func cloneOfADamagedSnapshotIsCopiedInFull(site: Int, expected: String) {
+        run {
+            let mirrors = try await mirrorDisk(), images = Images(mirrors[0].store)
+            try await lose(in: mirrors[site].store)
+            try await images.clone("gold", of: "disk", to: "clone", in: images)
+            try await mirrors[0].enable("clone")
+            try await serve()
+            #expect(try await content(of: "clone", in: mirrors[1].store) == [Bytes(expected)])
         }
     }
 
