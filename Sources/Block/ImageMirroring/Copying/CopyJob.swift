@@ -18,7 +18,7 @@ struct CopyJob {
     /// The total size of the diffs that have been applied.
     private(set) var bytes: UInt64 = 0
     /// How far the last diff has come, see `DifferenceWriter`. Nil if it has failed before it could write.
-    private(set) var reached: (confirmed: UInt64, position: UInt64)?
+    private(set) var reached: (confirmed: UInt64, unconfirmed: RangeSet<UInt64>)?
 
     /// Makes this job the copy's writer, and fences the previous job. `term` is the source's term.
     init(_ copy: MirroredImage, of mirror: PoolMirror, worker: UInt64, term: UInt64) async throws(RBDError) {
@@ -90,7 +90,7 @@ struct CopyJob {
         var used: DifferenceWriter?
         defer {
             bytes += used?.bytes ?? 0
-            reached = used.map { ($0.confirmed, $0.position) }
+            reached = used.flatMap { writer in writer.unconfirmed.map { (writer.confirmed, $0) } }
         }
         try await mirror.local.withImage(copy.info.name, at: nil, as: actor) { image, info throws(RBDError) in
             guard info.id == copy.info.id else { throw .contended(copy.label) }

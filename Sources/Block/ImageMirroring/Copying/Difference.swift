@@ -42,6 +42,8 @@ final class DifferenceWriter {
     private(set) var bytes: UInt64 = 0
     /// Everything before this offset is written, and was read while the diff's snapshots existed.
     private(set) var confirmed: UInt64
+    /// The parts that were written after `confirmed`; nil until the first call of `confirm`.
+    private(set) var unconfirmed: RangeSet<UInt64>?
     private let copy: MirroredImage
     private let writer: ImageWriter
     /// True if the copy reads as zeros wherever nothing is written.
@@ -49,8 +51,7 @@ final class DifferenceWriter {
     /// The rate limit; 0 for none.
     let bytesPerSecond: UInt64
     private let onCheckpoint: (_ offset: UInt64, _ bytes: UInt64) async -> Void
-    /// Nothing was written beyond this offset.
-    private(set) var position: UInt64
+    private var position: UInt64
     /// The time of the last checkpoint, and the time at which the rate limit allows more data. Both in seconds.
     private var (lastCheckpoint, limitedUntil): (Double, Double)
 
@@ -70,6 +71,7 @@ final class DifferenceWriter {
     /// Writes the next part. Parts must be in the order of the image.
     func write(_ part: ImagePart, at offset: UInt64) async throws(RBDError) {
         position = max(position, offset + UInt64(part.count))
+        unconfirmed?.insert(contentsOf: offset..<offset + UInt64(part.count))
         switch part {
         case .zeroes(let count): if !isEmpty { try await writer.zero(offset: offset, UInt64(count)) }
         case .data(let data):
@@ -90,10 +92,13 @@ final class DifferenceWriter {
         try await writer.zero(offset: range.lowerBound, range.upperBound - range.lowerBound)
     }
 
+    /// Waits until the parts so far are written.
+    func finish() async throws(RBDError) { try await writer.finish() }
+
     /// Records that the parts so far were read from snapshots that still exist.
     func confirm() async throws(RBDError) {
         try await writer.finish()
-        confirmed = position
+        (confirmed, unconfirmed) = (position, RangeSet())
     }
 
     private func waitForRateLimit(_ count: Int) async {

@@ -11,6 +11,7 @@ struct DifferenceReader {
 
     /// Passes the diff to a writer, starting at the writer's resume offset.
     func read(into writer: DifferenceWriter) async throws(RBDError) {
+        if difference.hasUserSnapshot { try await writer.confirm() }
         try await withSnapshot(from: writer.start) { image, ranges throws(RBDError) in
             guard difference.sharesParent else {
                 let scan = ExtentScan(of: image, query, in: ranges)
@@ -25,7 +26,7 @@ struct DifferenceReader {
     /// Makes these ranges of the copy equal to the diff's end snapshot.
     func replace(_ ranges: [Range<UInt64>], into writer: DifferenceWriter) async throws(RBDError) {
         for range in ranges { try await writer.erase(range) }
-        try await writer.confirm()
+        try await writer.finish()
         try await withOpenSnapshot { image throws(RBDError) in
             try await copy(image, ExtentScan(of: image, .hasData, in: ranges), to: writer)
         }

@@ -39,21 +39,21 @@ struct SnapshotChanges {
         _ job: inout CopyJob, from failed: Difference, wasResumed: Bool, to next: Difference, of source: MirroredImage
     ) async throws(RBDError) -> Bool {
         let sizes = [failed.from?.size ?? .zero, failed.to.size, next.to.size, round.size]
-        guard let (confirmed, position) = job.reached, sizes == sizes.sorted(), !job.copy.readsFromParent,
+        guard let (confirmed, unconfirmed) = job.reached, sizes == sizes.sorted(), !job.copy.readsFromParent,
             failed.lostRanges.isEmpty, next.lostRanges.isEmpty,
             job.copy.mirror.content == .between(failed.from?.created, failed.to.created),
             let ofNext = try await changes(since: next.to, of: source)
         else { return false }
         let size = next.to.size.rawValue
-        var (outdated, offset) = (RangeSet(confirmed..<position), position)
+        var (outdated, offset) = (unconfirmed, confirmed)
         if next.to.id != failed.to.id {
             guard let ofEnd = known[failed.to.id] else { return false }
             // An earlier job may have written beyond its last checkpoint.
-            outdated.formUnion(ofEnd.union(ofNext).intersection(RangeSet(0..<(wasResumed ? size : position))))
+            outdated.formUnion(ofEnd.union(ofNext).intersection(RangeSet(0..<(wasResumed ? size : confirmed))))
         }
         if let from = failed.from, from.id != next.from?.id {
             guard let ofStart = known[from.id] else { return false }
-            outdated.formUnion(ofStart.union(ofNext).subtracting(RangeSet(0..<position)))
+            outdated.formUnion(ofStart.union(ofNext).subtracting(RangeSet(0..<confirmed)))
             offset = size
         }
         let ranges = Array(outdated.intersection(RangeSet(0..<size)).ranges)

@@ -8,7 +8,7 @@ import Wire
 /// A user removes a snapshot while the other site copies from it, or up to it.
 @Suite struct RemovedSnapshotTests {
     private static let (name, size, block): (Name, Int, Int) = ("disk", 64 * 4096, 4096)
-    private let sites: TwoSites = TwoSites(seed: 1)
+    private let sites = TwoSites(seed: 1)
 
     /// Changes blocks of the source. The byte 0 discards them.
     private func write(_ byte: UInt8, to blocks: [Int], in process: SiteProcess) async throws {
@@ -81,7 +81,6 @@ import Wire
             do { elapsed = try await story(removing: removed, after: seconds) } catch { Issue.record(error) }
         }
         _ = sites.time.run(atMost: 600_000) { elapsed != nil }
-        print("ELAPSED", removed, seconds, elapsed ?? -1)
         // Without a removal, 75 blocks travel.
         #expect((60..<95).contains(elapsed ?? 0))
     }
