@@ -5,6 +5,7 @@ import Protocol
 import RADOS
 import RBD
 import Storage
+import Synchronization
 import Wire
 
 /// An OSD's own client of the cluster, for requests from Ceph's clients that involve a second object. It connects on
@@ -17,12 +18,16 @@ actor OSDLookups: CephLookups {
     private var hasEnded = false
     /// Caches the images that need no version check, which most do not. A diff lists the versions of every object, and
     /// would otherwise repeat the check for each.
-    private var imagesWithoutGaps: Set<ImageKey> = []
+    private let imagesWithoutGaps = Mutex<Set<ImageKey>>([])
 
     private struct ImageKey: Hashable {
         let pool: PoolID
         let namespace: Bytes
         let prefix: ArraySlice<UInt8>
+
+        init(of locator: CephLookup.ObjectLocator) {
+            (pool, namespace, prefix) = (locator.pool, locator.namespace, locator.name.array.dropLast(16))
+        }
     }
 
     private static let rememberedImages = 256
@@ -47,6 +52,11 @@ actor OSDLookups: CephLookups {
         let cluster = await attempt.value
         if cluster == nil, connection == attempt { connection = nil }
         return cluster
+    }
+
+    nonisolated func isNeeded(_ lookup: CephLookup) -> Bool {
+        guard case .versions(let locator) = lookup else { return true }
+        return !imagesWithoutGaps.withLock { $0.contains(ImageKey(of: locator)) }
     }
 
     func result(of lookup: CephLookup) async -> CephLookup.Result {
@@ -134,17 +144,16 @@ actor OSDLookups: CephLookups {
     private func checkVersions(at locator: CephLookup.ObjectLocator, _ cluster: Cluster) async throws
         -> CephLookup.Result
     {
-        let image = ImageKey(pool: locator.pool, namespace: locator.namespace, prefix: locator.name.array.dropLast(16))
-        guard !imagesWithoutGaps.contains(image), let object = try await Self.imageObject(at: locator, cluster) else {
-            return .proceed
-        }
+        guard let object = try await Self.imageObject(at: locator, cluster) else { return .proceed }
         // All objects are refused, because `rbd export-diff` can hang if it fails after it has begun to read.
         if try await object.hasBlockLevelLayer() { return .failed(Errno.notSupported) }
         if object.imageMayHaveGaps {
             return try await object.isInheritedInSomeVersions() ? .failed(Errno.notSupported) : .proceed
         }
-        if imagesWithoutGaps.count >= Self.rememberedImages { imagesWithoutGaps = [] }
-        imagesWithoutGaps.insert(image)
+        imagesWithoutGaps.withLock { images in
+            if images.count >= Self.rememberedImages { images = [] }
+            images.insert(ImageKey(of: locator))
+        }
         return .proceed
     }
 

@@ -62,6 +62,8 @@ extension CephFront: CephConnections {
 
     func close(_ session: SessionID) { listener.close(session) }
 
+    func isNeeded(_ lookup: CephLookup) -> Bool { lookups?.isNeeded(lookup) ?? true }
+
     func lookUp(_ lookup: CephLookup, _ ticket: CephRequests.Ticket) {
         let result = messenger.loop.makeFutureWithTask { [lookups] in
             await lookups?.result(of: lookup) ?? .failed(Errno.notSupported)

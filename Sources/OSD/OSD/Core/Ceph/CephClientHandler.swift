@@ -9,10 +9,16 @@ package protocol CephConnections: AnyObject {
     func send(_ message: CephMessage, to session: SessionID)
     /// Closes a connection. No more events arrive for it.
     func close(_ session: SessionID)
+    /// See `CephLookups.isNeeded`.
+    func isNeeded(_ lookup: CephLookup) -> Bool
     /// Starts a lookup. Its result is passed to `CephClientHandler.handleLookupResult`, after this call has returned.
     func lookUp(_ lookup: CephLookup, _ ticket: CephRequests.Ticket)
     /// Writes a line to the log.
     func report(_ line: String)
+}
+
+extension CephConnections {
+    package func isNeeded(_ lookup: CephLookup) -> Bool { true }
 }
 
 /// Serves Ceph clients at an OSD. Translates their requests into ordinary requests to the core, and the core's replies
@@ -153,9 +159,10 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
         do throws(WireError) {
             let request = try CephObjectRequest(message)
             if request.epoch < maps.lastMove { sendMap(session) }
-            let outcome = try requests.translate(request, from: session, epoch: core.epoch, now: core.nowMicroseconds) {
-                [core] in core.allows($0, on: session)
-            }
+            let outcome = try requests.translate(
+                request, from: session, epoch: core.epoch, now: core.nowMicroseconds,
+                allows: { [core] in core.allows($0, on: session) },
+                isNeeded: { [connections] in connections.isNeeded($0) })
             switch outcome {
             case .perform(let operation): core.received(.operation(operation), from: session)
             case .answer(let answer): connections.send(answer, to: session)

@@ -58,6 +58,8 @@ package enum CephLookup: Sendable {
 
 /// Carries out lookups for an OSD.
 package protocol CephLookups: Sendable {
+    /// False if an earlier lookup has shown that the request can proceed unchanged.
+    func isNeeded(_ lookup: CephLookup) -> Bool
     func result(of lookup: CephLookup) async -> CephLookup.Result
     /// Ends the connection to the cluster, if there is one.
     func shutdown() async

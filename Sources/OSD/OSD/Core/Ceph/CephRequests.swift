@@ -101,21 +101,22 @@ package struct CephRequests {
     // MARK: Requests
 
     /// Translates a client's request under this OSD's map of `epoch`. `allows` checks a request against the client's
-    /// key.
+    /// key. A lookup is skipped unless it `isNeeded`.
     package mutating func translate(
         _ request: CephObjectRequest, from session: SessionID, epoch: Epoch, now: UInt64,
-        allows: (OperationRequest) -> Bool
+        allows: (OperationRequest) -> Bool, isNeeded: (CephLookup) -> Bool = { _ in true }
     ) throws(WireError) -> Outcome {
         guard let (run, mark) = clients[session].map({ ($0.instance, $0.mark) }) else {
             throw WireError("a request of a client that is gone")
         }
         let id = RequestID(client: run, number: mark | request.tid & (1 << Self.counterBits - 1))
-        let translation: CephTranslation
+        var translation: CephTranslation
         do throws(CephPlan.Refusal) {
             translation = try CephTranslation(request, id: id, found: nil, classes: classes, allows: allows)
         } catch {
             return .answer(Self.refusalReply(to: request, error, epoch: epoch))
         }
+        if let lookup = translation.lookup, !isNeeded(lookup) { translation.skipLookup() }
         let since = clients[session]?.queue.pending[id.number]?.since ?? now
         let isDue = clients[session]?.queue.add(CephQueue.Pending(request, translation, since: since), now: now)
         return isDue == true ? .perform(translation.request) : translation.lookup == nil ? .postponed : .needsLookup

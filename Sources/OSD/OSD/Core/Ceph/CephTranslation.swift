@@ -134,6 +134,8 @@ struct CephTranslation {
         return request.context.isNone && ImageRequests.isCopyUpOnly(plan.steps) ? .copyUp(locator) : nil
     }
 
+    mutating func skipLookup() { lookup = nil }
+
     /// Frees the data of a request that the client will send again.
     mutating func dropSteps() { request.steps = [] }
 
