@@ -239,7 +239,8 @@ VOLUMES: list[Row | Work] = [
     services.stop_controller,
     row(services.start_controller, CLONES, name="it sweeps, and finds nothing more to free"),
     services.stop_controller,
-    row("rbd du --deleted", IMAGE, SNAPSHOTS, CLONES),
+    # Like `rbd du`, it lists the pool once for all images.
+    row("rbd du --deleted", POOL, IMAGE, SNAPSHOTS, CLONES),
 ]
 
 _FIRST = METADATA + SNAPSHOT_COMMANDS + COPIES + TRASH + BACKUPS
