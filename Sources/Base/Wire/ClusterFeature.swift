@@ -119,6 +119,17 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     case blockedEncryptionTypes = "BlockedEncryptionTypes"
     /// An inode records several of its hard links.
     case recordedLinks = "the record of hard links"
+    /// Removed images, snapshots and pools are kept for a while.
+    case undo = "undo"
+    /// Monitors answer what a command would change, without changing it.
+    case plans = "the plan of a monitor's command"
+    /// The audit log has the host and the plan of each destructive step, and a share for each user.
+    case auditedSteps = "the log of destructive steps"
+    /// Monitors keep the dashboard's jobs.
+    case clusterJobs = "a job of the cluster"
+    /// OSDs store what a rebuild of the monitors needs, and follow only the newest generation of monitors.
+    case monitorRebuild = "rebuilding the monitors"
+    case monitorBackups = "a schedule of monitor backups"
 
     /// The level that introduces the feature.
     package var level: FormatLevel { FormatLevel(rawValue: levelNumber) }
@@ -146,7 +157,8 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
             11
         case .attachmentOptions, .rollbackIndex, .sharedDeviceSessions, .brokenLinks, .spaceCounts, .reclaimedParents,
             .imageIndex, .smallIncrements, .droppedEpochs, .changeHistory, .pagedBackups, .lostRanges,
-            .blockedEncryptionTypes, .recordedLinks:
+            .blockedEncryptionTypes, .recordedLinks, .undo, .plans, .auditedSteps, .clusterJobs, .monitorRebuild,
+            .monitorBackups:
             12
         }
     }
