@@ -5,6 +5,8 @@ import Scenarios
 import Simulation
 import Wire
 
+import struct Scenarios.Plan
+
 /// Runs a plan: real gateways and commands on a simulated cluster, with machines that use images. A process can have only
 /// one such run.
 package final class ImageRun {
