@@ -11,6 +11,7 @@ package struct PoolMirror: Sendable {
     let sites: any MirrorSites
     let local: any MirrorSite
     private var actor = ImageActor.user
+    private var pin: ImageInfo?
 
     package init(_ sites: any MirrorSites) { (self.sites, local) = (sites, sites.local()) }
 
@@ -21,7 +22,14 @@ package struct PoolMirror: Sendable {
         return mirror
     }
 
-    package var store: ImageStore { local.store.acting(as: actor) }
+    /// See `ImageStore.pinned(to:)`.
+    package func pinned(to info: ImageInfo) -> PoolMirror {
+        var mirror = self
+        mirror.pin = info
+        return mirror
+    }
+
+    package var store: ImageStore { (pin.map(local.store.pinned) ?? local.store).acting(as: actor) }
     package var directory: MirrorDirectory { MirrorDirectory(store) }
     package var network: any SiteNetwork { sites.network }
 

@@ -105,8 +105,8 @@ import RBD
         try await bench.images.create("a", size: ByteCount(1 << 30))
         try await bench.schedules.add(hourly, keeping: many, for: subject)
         for _ in 0..<3 { try await bench.passHour() }
-        #expect(try await bench.schedules.expiredCount(for: subject, keeping: many) == 0)
-        #expect(try await bench.schedules.expiredCount(for: subject, keeping: few) == 2)
+        #expect(try await bench.schedules.expiredSnapshots(for: subject, keeping: many).isEmpty)
+        #expect(try await bench.schedules.expiredSnapshots(for: subject, keeping: few).count == 2)
         try await bench.schedules.add(hourly, keeping: few, for: subject, replacing: true)
         #expect(try await bench.schedules.list().map(\.last) == [1_800_010_800])
         try await bench.passHour()

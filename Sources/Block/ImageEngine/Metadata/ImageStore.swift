@@ -56,6 +56,21 @@ package struct ImageStore: Sendable {
         return store
     }
 
+    /// Also pins the name of a snapshot.
+    package func pinned(to info: ImageInfo, at snapshot: ImageSnapshot) -> ImageStore {
+        var store = pinned(to: info)
+        store.pin?.snapshot = snapshot
+        return store
+    }
+
+    /// Throws EBUSY if this snapshot has got the name of the pinned one.
+    package func requirePinned(_ snapshot: ImageSnapshot, of info: ImageInfo) throws(RBDError) {
+        guard pin?.place.id == info.id, let pinned = pin?.snapshot, pinned.name == snapshot.name,
+            pinned.id != snapshot.id
+        else { return }
+        throw .replaced(displayName(info.name, at: snapshot.name))
+    }
+
     /// The images of another pool, with the same actor and clock.
     package func with(_ pool: any ObjectPool) -> ImageStore {
         var store = self

@@ -4,6 +4,8 @@ import Wire
 struct NamePin: Sendable {
     let name: Name
     let place: ImagePlace
+    /// A snapshot of the image whose name must stand for it, too.
+    var snapshot: ImageSnapshot?
 
     /// True if the name has passed to this other image.
     func excludes(_ other: ImagePlace, named name: Name) -> Bool {

@@ -69,15 +69,10 @@ extension PoolMirror {
         let info = try await store.info(name)
         guard var image = MirroredImage(info, in: store) else { return try await removeRounds(of: info) }
         let isPrimary = image.mirror.role == .primary
-        guard isPrimary || isForced else {
-            throw .invalid("image '\(image.label)' is not the primary: disable it at the other site, or give --force")
+        if !isForced {
+            try await requireMayDisable(image)
+            try await endTerm(of: image)
         }
-        if isPrimary, !isForced, try await directory.mode() == .pool {
-            throw .invalid(
-                "all images of '\(store.pool.name)' are mirrored: run 'rbd mirror pool enable \(store.pool.name) image' first"
-            )
-        }
-        if !isForced { try await endTerm(of: image) }
         if image.mirror.isCopy { image = try await rollBackToBase(image) }
         try await MirrorRecordWriter(store).storeMirror(nil, of: image.info)
         do { try await removeRounds(of: try await ImageTrash(store).info(ofID: info.id)) } catch {
@@ -91,6 +86,17 @@ extension PoolMirror {
         } else {
             try await removeEntry(entry, of: image.mirror.globalID)
         }
+    }
+
+    /// Throws if the mirror of this image ends only by force.
+    package func requireMayDisable(_ image: MirroredImage) async throws(RBDError) {
+        guard image.mirror.role == .primary else {
+            throw .invalid("image '\(image.label)' is not the primary: disable it at the other site, or give --force")
+        }
+        guard try await directory.mode() == .pool else { return }
+        throw .invalid(
+            "all images of '\(store.pool.name)' are mirrored: run 'rbd mirror pool enable \(store.pool.name) image' first"
+        )
     }
 
     /// Stops the job that writes to a copy, and rolls the copy back to its base.

@@ -46,6 +46,26 @@ package struct Promotion {
         return forced.isEmpty ? failures : failures + (try await promoteByForce(forced))
     }
 
+    /// The copies that this would promote by force, each with the round whose state it keeps. It changes nothing.
+    package mutating func preview(_ images: [MirroredImage]) async throws(RBDError) -> [(
+        image: MirroredImage, base: ImageSnapshot
+    )] {
+        guard isForced else { return [] }
+        link = try await mirror.network.link()
+        await connect()
+        var forced: [(image: MirroredImage, base: ImageSnapshot)] = []
+        for image in images where image.mirror.isCopy {
+            // Such a source hands the image over, or refuses.
+            let role = await source(of: image)?.mirror.role
+            if image.mirror.role == .secondary, role == .demoted || role == .primary { continue }
+            for member in (try? await imagesToPromoteWith(image)) ?? []
+            where !forced.contains(where: { $0.image.info.id == member.info.id }) {
+                if let base = try await mirror.newestCompleteRound(of: member) { forced.append((member, base)) }
+            }
+        }
+        return forced
+    }
+
     private mutating func connect() async {
         guard let peer = link?.peer else { return }
         do { remote = try await mirror.sites.remote(at: peer.address).store } catch {

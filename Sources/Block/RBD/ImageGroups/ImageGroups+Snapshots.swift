@@ -6,7 +6,7 @@ import Wire
 /// A snapshot of a group: one snapshot of each of its images, all from the same moment.
 public struct GroupSnapshot: Hashable, Sendable {
     /// The snapshot's id within the group.
-    var id: String
+    package internal(set) var id: String
     public var name: Name
     /// False during creation and removal, and after either was interrupted.
     public var isComplete: Bool
@@ -83,12 +83,13 @@ extension ImageGroups {
         return origins
     }
 
-    private func find(_ snapshot: Name, _ id: String, _ name: Name) async throws(RBDError) -> GroupSnapshot {
+    func find(_ snapshot: Name, _ id: String, _ name: Name) async throws(RBDError) -> GroupSnapshot {
         guard let found = try await snapshots(ofID: id).first(where: { $0.name == snapshot }) else {
             throw RBDError(
                 errno: Errno.noEntry,
                 "group snapshot '\(displayName(name))@\(ImageSpec.displayName(snapshot))' does not exist")
         }
+        guard found.id == pin?.snapshot ?? found.id else { throw .replaced("\(displayName(name))@\(snapshot)") }
         return found
     }
 
@@ -244,6 +245,22 @@ extension ImageGroups {
     /// All images are checked first. Throws EBUSY if an image is open. Throws EINVAL if the group's members have
     /// changed, because an image that has left the group may have another purpose now.
     public func rollBack(_ name: Name, to snapshotName: Name, progress: Progress? = nil) async throws(RBDError) {
+        let (infos, own) = try await imagesToRollBack(name, to: snapshotName)
+        for info in infos {
+            try await ImageClients(store).refreshClients(of: info)
+            try await ImageClients(store).requireNoWatchers(info.id, info.name)
+        }
+        for (index, info) in infos.enumerated() {
+            try await SnapshotRollback(of: info.name, in: store.pinned(to: info), to: own).run()
+            progress?(UInt64(index + 1), UInt64(infos.count) + 1)
+        }
+        progress?(1, 1)
+    }
+
+    /// The images of a group snapshot, and the name of their own snapshots. Throws if they cannot be rolled back.
+    package func imagesToRollBack(_ name: Name, to snapshotName: Name) async throws(RBDError) -> (
+        images: [ImageInfo], snapshot: Name
+    ) {
         let id = try await id(of: name)
         let snapshot = try await find(snapshotName, id, name)
         guard snapshot.isComplete else {
@@ -265,13 +282,18 @@ extension ImageGroups {
             // The snapshot may have been removed from this image only.
             _ = try ImageSnapshots(store).find(own, info)
             try AttachmentRegistry(store).requireNoNVMeHost(of: info)
-            try await ImageClients(store).refreshClients(of: info)
-            try await ImageClients(store).requireNoWatchers(info.id, info.name)
         }
-        for (index, info) in infos.enumerated() {
-            try await SnapshotRollback(of: info.name, in: store.pinned(to: info), to: own).run()
-            progress?(UInt64(index + 1), UInt64(infos.count) + 1)
-        }
-        progress?(1, 1)
+        return (infos, own)
+    }
+
+    /// Finds a group with one of its snapshots, or with all. `pinned` fails if their names have passed to others.
+    package func lookUp(_ name: Name, at snapshot: Name?) async throws(RBDError) -> (
+        id: String, snapshots: [GroupSnapshot], pinned: ImageGroups
+    ) {
+        let id = try await id(of: name)
+        let found = if let snapshot { [try await find(snapshot, id, name)] } else { try await snapshots(ofID: id) }
+        var pinned = self
+        pinned.pin = (id, snapshot == nil ? nil : found[0].id)
+        return (id, found, pinned)
     }
 }

@@ -11,6 +11,8 @@ public struct ImageGroups: Sendable {
     let store: ImageStore
     /// The pool's id, which is part of RBD's entries.
     let pool: PoolID
+    /// The ids that the names of a group and of its snapshot must still stand for.
+    var pin: (group: String, snapshot: String?)?
 
     /// The groups in the same pool and namespace as `images`.
     public init(_ images: Images, pool: PoolID) { (store, self.pool) = (images.store, pool) }
@@ -41,6 +43,7 @@ public struct ImageGroups: Sendable {
         guard let id = found.first(where: { $0.0 == key })?.1 else {
             throw RBDError(errno: Errno.noEntry, "group '\(displayName(name))' does not exist")
         }
+        guard id == pin?.group ?? id else { throw .replaced(displayName(name)) }
         return id
     }
 

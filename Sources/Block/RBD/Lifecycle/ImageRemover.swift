@@ -53,8 +53,7 @@ package struct ImageRemover: Sendable {
     ) async throws(RBDError) {
         if let header = try await store.header(of: claim.id, name) {
             let info = ImageInfo(name: name, id: claim.id, header: header)
-            let operation: ImagePolicy.Operation =
-                claim.isCreating ? .removeIncomplete : header.isBeingRemoved ? .resumeRemoval : .remove
+            let operation = Self.operation(info, isCreating: claim.isCreating)
             try await store.require(operation, on: ImageGroups(store).leaveGroupIfRemoved(info))
             // The snapshots of an incomplete image were never visible.
             if !claim.isCreating { try await requireNoSnapshots(of: info, exceptScheduled: true) }
@@ -84,6 +83,10 @@ package struct ImageRemover: Sendable {
             try await FormerNames(store).clearFormerNames(of: claim.id, name)
             try await removeHeader(claim.id, name)
         }
+    }
+
+    static func operation(_ info: ImageInfo, isCreating: Bool) -> ImagePolicy.Operation {
+        isCreating ? .removeIncomplete : info.header.isBeingRemoved ? .resumeRemoval : .remove
     }
 
     /// Step 2 without a listing: queries each possible object. Returns false, and does
@@ -143,18 +146,27 @@ package struct ImageRemover: Sendable {
         guard let header = try await store.header(of: info.id, info.name) else { return }
         var left = header.snapshots
         if exceptScheduled {
-            let scheduled = try await ScheduledSnapshots(store).scheduledSnapshots(
-                of: ImageInfo(name: info.name, id: info.id, header: header))
-            let cloned = Set(try await ImageClones(store).clones(of: info.id, info.name, at: nil).children.map(\.snap))
-            let free = Set(scheduled.map(\.snapshot).filter { !$0.isProtected }.map(\.id)).subtracting(cloned)
-            left.removeAll { free.contains($0.id) || $0.service != nil && !cloned.contains($0.id) }
+            let cloned = Set(try await ImageClones(store).children(of: info).map(\.snap))
+            left = try await snapshotsThatStay(
+                of: ImageInfo(name: info.name, id: info.id, header: header), cloned: cloned)
         }
-        guard !left.isEmpty else { return }
+        guard left.isEmpty else { throw try await refusal(of: info, for: left) }
+    }
+
+    /// The snapshots that do not go with their image.
+    func snapshotsThatStay(of info: ImageInfo, cloned: Set<SnapID>) async throws(RBDError) -> [ImageSnapshot] {
+        let scheduled = try await ScheduledSnapshots(store).scheduledSnapshots(of: info)
+        let free = Set(scheduled.map(\.snapshot).filter { !$0.isProtected }.map(\.id))
+        return info.header.snapshots.filter { cloned.contains($0.id) || !free.contains($0.id) && $0.service == nil }
+    }
+
+    /// Why an image with these snapshots is not removed.
+    func refusal(of info: ImageInfo, for left: [ImageSnapshot]) async throws(RBDError) -> RBDError {
         // A client that is copying the image will finish soon, so report the image as busy.
         if left.contains(where: \.isOfCopy) { try await clients.requireNoWatchers(info.id, info.name) }
         let children = try await ImageClones(store).children(of: info)
         guard children.isEmpty else {
-            throw RBDError(
+            return RBDError(
                 errno: Errno.notEmpty,
                 "image '\(store.displayName(info.name))' has snapshots with clones: remove or flatten \(await ImageClones(store).describeClones(children)) first"
             )
@@ -163,7 +175,7 @@ package struct ImageRemover: Sendable {
             left.allSatisfy(\.isOfGroup)
             ? "'group snap rm', which also removes those of the group's other images. 'trash mv' keeps them"
             : "'snap purge'"
-        throw RBDError(
+        return RBDError(
             errno: Errno.notEmpty,
             "image '\(store.displayName(info.name))' has \(left.count) snapshots: remove them first with \(advice)")
     }

@@ -50,7 +50,7 @@ package struct ImageResize: Sendable {
         }
     }
 
-    private func requireShrinkAllowed(_ info: ImageInfo) throws(RBDError) {
+    package func requireShrinkAllowed(_ info: ImageInfo) throws(RBDError) {
         guard size < info.header.size, !allowShrink else { return }
         throw .invalid(
             "image '\(store.displayName(info.name))' has \(info.header.size) bytes, \(size) would cut data off: give --allow-shrink "

@@ -8,10 +8,19 @@ extension Cluster {
     /// Runs the trash purge and snapshot schedules in every pool and namespace that this client may change, until the
     /// task is cancelled. `report` receives the failures.
     public func keepSchedules(report: @escaping @Sendable (String) -> Void) async {
+        await keepSchedules(report: report, beforePurge: { _, _ in })
+    }
+
+    /// `beforePurge` gets the expired entries of a trash that is about to be purged.
+    package func keepSchedules(
+        report: @escaping @Sendable (String) -> Void,
+        beforePurge: @escaping @Sendable (Images, [(id: String, entry: TrashEntry)]) async -> Void
+    ) async {
         // Use separate loops, because removing a large image takes longer than snapshots can wait.
         async let purges: Void = forEachPoolEveryMinute("trash purges") { pool in
             for images in try await poolAndNamespaces(in: pool) {
-                for failure in try await images.purgeIfDue() {
+                let failures = try await PurgeSchedules(images.store).purgeIfDue { await beforePurge(images, $0) }
+                for failure in failures {
                     report("purging the trash of '\(images.store.pool.name)': \(failure)")
                 }
             }

@@ -264,25 +264,34 @@ public struct SnapshotSchedules: Sendable {
         return needs.reduce(into: [:]) { $0[$1, default: 0] += 1 }
     }
 
-    /// How many of the present snapshots a schedule with this retention would try to prune.
-    package func expiredCount(for subject: SnapshotSchedule.Subject, keeping keep: Retention) async throws(RBDError)
-        -> Int
+    /// The present snapshots that a schedule with this retention would try to prune, each as `OWNER@SNAPSHOT`.
+    package func expiredSnapshots(for subject: SnapshotSchedule.Subject, keeping keep: Retention)
+        async throws(RBDError) -> [(id: String, name: String)]
     {
         let (target, now) = (try await resolveTarget(subject), UInt64(store.now().seconds))
-        @Sendable func count(_ name: Name, in store: ImageStore) async throws(RBDError) -> Int {
-            try await ScheduledSnapshots(store).expiredSnapshots(
-                of: store.info(name), keep, by: scheduleTag(target), at: now
-            ).count
+        @Sendable func expired(_ name: Name, in store: ImageStore) async throws(RBDError) -> [(String, String)] {
+            let info: ImageInfo
+            do { info = try await store.info(name) } catch {
+                guard error.errno == Errno.noEntry else { throw error }
+                return []
+            }
+            return try await ScheduledSnapshots(store).expiredSnapshots(
+                of: info, keep, by: scheduleTag(target), at: now
+            ).map { ("\(info.id)@\($0.id.rawValue)", store.displayName(name, at: $0.name)) }
         }
-        if case .image(let name) = subject { return try await count(name, in: store) }
-        if case .group(let id) = target { return try await groups.expiredSnapshots(ofID: id, keep, at: now).count }
-        var counts: [Int] = []
-        for place in try await coveredNamespaces() {
-            counts += try await place.coveredImages().concurrentMap { name async throws(RBDError) in
-                try await count(name, in: place.store)
+        if case .image(let name) = subject { return try await expired(name, in: store) }
+        if case .group(let id) = target {
+            return try await groups.expiredSnapshots(ofID: id, keep, at: now).map {
+                ("\(id)@\($0.id)", "\(displayName(subject))@\($0.name)")
             }
         }
-        return counts.reduce(0, +)
+        var found: [[(String, String)]] = []
+        for place in try await coveredNamespaces() {
+            found += try await place.coveredImages().concurrentMap { name async throws(RBDError) in
+                try await expired(name, in: place.store)
+            }
+        }
+        return found.flatMap { $0 }
     }
 
     // MARK: Runs

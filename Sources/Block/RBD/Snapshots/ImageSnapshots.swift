@@ -139,23 +139,28 @@ package struct ImageSnapshots: Sendable {
                 errno: Errno.noEntry,
                 "snapshot '\(store.displayName(info.name, at: snapshotName))' does not exist")
         }
+        try store.requirePinned(snapshot, of: info)
         return snapshot
+    }
+
+    func requireRemovable(_ snapshot: ImageSnapshot, of info: ImageInfo) throws(RBDError) {
+        try store.require(.removeSnapshot, on: info)
+        guard !snapshot.isProtected else {
+            let spec = store.displayName(info.name, at: snapshot.name)
+            throw RBDError(errno: Errno.busy, "snapshot '\(spec)' is protected: unprotect it first")
+        }
+        if !snapshot.isBeingRemoved, let rollback = UnfinishedRollback(of: info, in: store) { throw rollback.refusal }
     }
 
     /// Removes a snapshot. One that has clones is hidden instead, or left unchanged if `evenIfCloned` is false.
     func deleteSnapshot(
         _ snapshot: ImageSnapshot, _ info: ImageInfo, evenIfCloned: Bool = true
     ) async throws(RBDError) {
-        let spec = store.displayName(info.name, at: snapshot.name)
-        try store.require(.removeSnapshot, on: info)
-        guard !snapshot.isProtected else {
-            throw RBDError(errno: Errno.busy, "snapshot '\(spec)' is protected: unprotect it first")
-        }
+        try requireRemovable(snapshot, of: info)
         let header = info.headerObject
         let key = ImageNaming.snapshotKey(snapshot.id)
         var marked = snapshot
         if !snapshot.isBeingRemoved {
-            if let rollback = UnfinishedRollback(of: info, in: store) { throw rollback.refusal }
             let clones = try await ImageClones(store).clones(of: info.id, info.name, at: snapshot.id, onlyFirst: true)
             guard clones.children.isEmpty else {
                 if evenIfCloned { try await hide(snapshot, info) }
@@ -182,7 +187,7 @@ package struct ImageSnapshots: Sendable {
     /// Removes the unprotected snapshots of an image that was already looked up, perhaps in the trash.
     func purgeSnapshots(of info: ImageInfo, progress: Progress? = nil) async throws(RBDError) {
         try await removeStaleCopySnapshots(of: info)
-        let snapshots = info.header.snapshots.filter { !$0.isOfGroup && !$0.isHidden && !$0.isTemporary }
+        let snapshots = info.header.visibleSnapshots
         for (index, snapshot) in snapshots.enumerated() where !snapshot.isProtected {
             try await deleteSnapshot(snapshot, info)
             progress?(UInt64(index + 1), UInt64(snapshots.count) + 1)

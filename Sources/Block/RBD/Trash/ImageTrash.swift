@@ -133,12 +133,7 @@ package struct ImageTrash: Sendable {
     /// Removes an image from the trash with all its data.
     func removeFromTrash(_ id: String, isForced: Bool = false, progress: Progress? = nil) async throws(RBDError) {
         let entry = try await trashEntry(id)
-        guard isForced || entry.keptUntil <= store.now() else {
-            throw RBDError(
-                errno: Errno.notPermitted,
-                "image '\(ImageSpec.displayName(entry.name))' with the id \(id) has not expired yet: see 'trash ls "
-                    + "-l', or give --force")
-        }
+        if !isForced { try requireExpired(entry, id) }
         if let header = try await store.header(of: id, entry.name), !header.isBeingRemoved,
             let named = try await store.name(of: id)
         {
@@ -162,20 +157,29 @@ package struct ImageTrash: Sendable {
                 try await setTrashState(.removing, of: id, entry)
             }
         } catch {
-            guard error.errno == Errno.notEmpty else { throw error }
-            guard !entry.isKeptForDependents else {
-                throw RBDError(
-                    errno: error.errno,
-                    "image '\(store.displayName(entry.name))' is kept for its snapshots and clones: it goes with the last of them"
-                )
-            }
-            throw RBDError(
-                errno: error.errno,
-                "\(error.description); its snapshots can be removed after 'rbd trash restore \(store.pool.name)/\(id)'"
-            )
+            throw explained(error, entry, id)
         }
         try await removeTrashEntry(id, entry.name)
         progress?(1, 1)
+    }
+
+    func requireExpired(_ entry: TrashEntry, _ id: String) throws(RBDError) {
+        guard entry.keptUntil > store.now() else { return }
+        throw RBDError(
+            errno: Errno.notPermitted,
+            "image '\(ImageSpec.displayName(entry.name))' with the id \(id) has not expired yet: see 'trash ls "
+                + "-l', or give --force")
+    }
+
+    /// Adds what to do if snapshots prevent the removal of an image in the trash.
+    func explained(_ error: RBDError, _ entry: TrashEntry, _ id: String) -> RBDError {
+        guard error.errno == Errno.notEmpty else { return error }
+        return RBDError(
+            errno: error.errno,
+            entry.isKeptForDependents
+                ? "image '\(store.displayName(entry.name))' is kept for its snapshots and clones: it goes with the last of them"
+                : "\(error.description); its snapshots can be removed after 'rbd trash restore \(store.pool.name)/\(id)'"
+        )
     }
 
     /// Removes an image that was kept for its dependents, if none is left. Scheduled snapshots do not count.

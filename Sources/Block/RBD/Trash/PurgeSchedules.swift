@@ -48,14 +48,17 @@ struct PurgeSchedules: Sendable {
         }
     }
 
-    /// Removes expired images if a schedule is due and no other client is running it.
-    func purgeIfDue() async throws(RBDError) -> [RBDError] {
+    /// Removes expired images if a schedule is due and no other client is running it. `announce` gets them first.
+    func purgeIfDue(
+        announce: @escaping @Sendable ([(id: String, entry: TrashEntry)]) async -> Void = { _ in }
+    ) async throws(RBDError) -> [RBDError] {
         var failures: [RBDError] = []
         for schedule in try await storedPurgeSchedules() {
             failures += try await ScheduleRunner(store).executeDueRun(schedule) { _, now in
                 do throws(RBDError) {
                     // An image that was restored and trashed again in the meantime is kept.
                     let expired = try await ImageTrash(store).listEntries().filter { $0.entry.keptUntil <= now }
+                    await announce(expired)
                     return JobResult(failures: await ImageTrash(store).purge(expired, isForced: false))
                 } catch { return JobResult(failures: [error], needsRetry: true) }
             }
