@@ -45,6 +45,7 @@ struct BackupScheduleCommand: ScheduleCommand {
         var verify: String?
         @Flag(help: "Replace the present schedule to this target, if there is one.") var replace = false
         @OptionGroup var target: GroupScheduleSelector
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func request() throws -> (Schedule, Retention, ScheduleTarget) {
@@ -72,6 +73,11 @@ struct BackupScheduleCommand: ScheduleCommand {
             if keepRemoved ?? verify != nil, let refusal = try await cluster.map().level.refusal(of: .poolBackups) {
                 throw CommandError(errno: EOPNOTSUPP, refusal)
             }
+            // The monitors log the change.
+            guard
+                try planOptions.admits(
+                    plan(record, replacing: known?.schedule.record, keep, scope), output: clientOptions.output)
+            else { return }
             var arguments = ["for": scope.label, "to": to, "interval": record.interval, "keep": record.keep]
             if replace { arguments["replace"] = "true" }
             try await ClusterConnection(cluster: cluster).silent.send(
@@ -83,6 +89,26 @@ struct BackupScheduleCommand: ScheduleCommand {
             clientOptions.output.printMessage(
                 "\(scope): to \(to) every \(times.intervalText) from \(next) on; each image keeps up to "
                     + "\(keep.most) backups")
+        }
+
+        /// The backups are not counted, because reading a target may cost money.
+        private func plan(
+            _ new: BackupScheduleRecord, replacing old: BackupScheduleRecord?, _ keep: Retention,
+            _ scope: ScheduleTarget
+        ) -> Plan {
+            let replaced = replace ? old : nil, name = Name("\(scope.label) to \(to)")
+            let notes = [
+                replaced.map {
+                    "The present schedule runs every \($0.interval), and keeps \($0.keep). It is replaced."
+                },
+                "Each image keeps up to \(keep.most) of its scheduled backups, and loses the others.",
+                keepRemoved.map { "The backups of a removed image are lost after \($0)." },
+            ]
+            let id = "\(new.poolId)/\(new.namespace)/\(new.subject?.id ?? ""):\(to)"
+            let beyond = Plan.Item("backups", id: "\(id):\(new.keep)", name: name, "those beyond \(new.keep)")
+            return Plan(
+                "backup schedule add", targets: [Plan.Item("schedule", id: id, name: name)],
+                losses: replaced?.keep ?? new.keep == new.keep ? [] : [beyond], notes: notes.compactMap(\.self))
         }
     }
 

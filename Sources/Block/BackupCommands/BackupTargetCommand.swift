@@ -261,12 +261,17 @@ struct BackupTargetCommand: AsyncParsableCommand {
             commandName: "rm", abstract: "Forget a target. Its backups stay where they are.", aliases: ["remove"])
         @Argument(help: "The target's name.") var name: String
         @Flag(help: "Also forget the key of an encrypted target.") var yesIReallyMeanIt = false
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
             let arguments = ["name": name, "yes-i-really-mean-it": "\(yesIReallyMeanIt)"]
             try await clientOptions.rbd { cluster in
                 let monitors = ClusterConnection(cluster: cluster).silent
+                if planOptions.dryRun || planOptions.expectedDigest != nil {
+                    let plan = try await monitors.plan(of: "backup target rm", arguments)
+                    guard try planOptions.admits(plan, output: clientOptions.output) else { return }
+                }
                 _ = try await monitors.sendChange("backup target rm", arguments.merging(["dry-run": "true"]) { $1 })
                 // Remove the target last, so that an interrupted command can be repeated.
                 try await Backups.releaseSnapshots(ofTarget: name, in: cluster)

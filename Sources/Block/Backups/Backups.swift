@@ -84,12 +84,15 @@ package struct Backups: Sendable {
         return damaged
     }
 
-    /// Removes the hidden snapshots that all images keep for a target. The target itself is not used.
+    /// Removes the hidden snapshots and the notes that all images keep for a target. The target itself is not used.
     package static func releaseSnapshots(ofTarget name: String, in cluster: Cluster) async throws {
         for pool in try await cluster.pools() {
             for (_, found) in try await images(in: .pool(PoolSpec(pool: pool.name)), of: cluster, for: name) {
                 guard let image = try? found.get(), !image.info.header.snapshots.isEmpty else { continue }
                 try await image.removeSnapshots { $0.map(\.token) }
+            }
+            for place in try await poolSpecs(of: .pool(PoolSpec(pool: pool.name)), in: cluster) {
+                try await forgetLastBackups(at: name, in: try await cluster.images(in: place))
             }
         }
     }

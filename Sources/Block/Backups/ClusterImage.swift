@@ -1,6 +1,7 @@
 import Glibc
 import RADOS
 import RBD
+import Reports
 import SecureTransport
 import Wire
 
@@ -17,8 +18,7 @@ struct ClusterImage: ImageRecordStore {
     var imageID: String { info.id }
     var name: Name { Name("\(spec.place)/\(spec.image)") }
 
-    static let recordPrefix = "backup_"
-    private var recordKey: String { Self.recordPrefix + targetName }
+    private var recordKey: String { LastBackup.recordPrefix + targetName }
 
     func record() async throws -> Bytes? {
         try await ImageMetadata(images.store).annotation(recordKey, ofID: info.id, info.name)

@@ -18,7 +18,8 @@ package struct PlanOptions: ParsableArguments {
         help: ArgumentHelp("Fail unless the targets and losses are still those of this plan.", valueName: "digest"))
     package var expectedDigest: String?
 
-    /// Prints the plan, or logs it and runs `step`. `cluster` is nil for a command that works without monitors.
+    /// Prints the plan, or logs it and runs `step`. Without a `cluster`, nothing is logged: for a command that works
+    /// without monitors, or that is harmless with the given arguments.
     package func carryOut(
         _ plan: Plan, in cluster: Cluster?, pool: Name? = nil, output: Output, _ step: () async throws -> Void
     ) async throws {
@@ -28,6 +29,15 @@ package struct PlanOptions: ParsableArguments {
             await cluster?.log(AuditedStep(plan, pool: pool, failure: Text.truncated(CommandError(error).description)))
             throw error
         }
+    }
+
+    /// For a command that the monitors plan and log. Returns what to send it with; nil after a dry run.
+    package func admitting(_ command: String, _ arguments: [String: String], to monitors: Administration, output: Output)
+        async throws(CommandError) -> Administration?
+    {
+        guard dryRun else { return monitors.expecting(expectedDigest) }
+        _ = try admits(try await monitors.plan(of: command, arguments), output: output)
+        return nil
     }
 
     /// Whether the command goes on. A dry run prints the plan instead. Throws ESTALE if another plan was expected.
@@ -40,7 +50,7 @@ package struct PlanOptions: ParsableArguments {
 
 extension Cluster {
     /// A log that cannot be written must not keep an administrator from freeing space, so this only warns.
-    fileprivate func log(_ step: AuditedStep) async {
+    package func log(_ step: AuditedStep) async {
         do throws(CommandError) {
             let connection = ClusterConnection(cluster: self)
             guard try await connection.map().supports(.auditedSteps) else { return }

@@ -2,6 +2,7 @@ import ClusterMap
 import CommandSupport
 import ExportServers
 import Glibc
+import ImageCommands
 import Logging
 import NBD
 import NBDGateway
@@ -261,7 +262,7 @@ extension RunningDaemon {
             throw error
         }
         let report = configuration.baseReport(nvme)
-        let schedules = Task { await cluster.keepSchedules { logger.warning("\($0)") } }
+        let schedules = Task { await cluster.keepLoggedSchedules { logger.warning("\($0)") } }
         let rollbacks = Task { await cluster.watchRollbacks { images.use.interruptedRollbacks = $0 } }
         let reporter = GatewayReporter(cluster, report, images.use)
         let troubleReporter = DaemonReporter(cluster, kind: "nbd", name: report.name) {

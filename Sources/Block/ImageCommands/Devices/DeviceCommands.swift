@@ -391,21 +391,30 @@ extension DeviceCommand {
         @Flag(help: "Allow a smaller size, which cuts off the end of the data.") var allowShrink = false
         @OptionGroup var machine: MachineOptions
         @OptionGroup var type: DeviceTypeOptions
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
             try type.refuseVhostUser(for: "this command", "resize the image, and the guest sees the new size")
             let devices = HostDevices()
-            guard let size else { return try devices.resize(target, tells: machine.qmp) }
+            guard let size else {
+                guard !planOptions.dryRun, planOptions.expectedDigest == nil else {
+                    throw CommandError(
+                        errno: EINVAL, "without --size, no image changes: leave out --dry-run and --plan")
+                }
+                return try devices.resize(target, tells: machine.qmp)
+            }
             let bytes = try NewImage.size(size)
             let spec = try devices.image(of: target)
             // Resize the device to the current size first, so that a device that cannot be resized fails before the
             // image loses data.
-            try devices.resize(target)
+            if !planOptions.dryRun { try devices.resize(target) }
             try await clientOptions.rbd {
-                try await $0.resize(spec, to: bytes, allowShrink: allowShrink, in: machine.qmp, .hidden)
+                try await $0.resize(
+                    spec, to: bytes, allowShrink: allowShrink, in: machine.qmp, .hidden, planOptions,
+                    clientOptions.output)
             }
-            try devices.resize(target)
+            if !planOptions.dryRun { try devices.resize(target) }
         }
     }
 

@@ -103,6 +103,7 @@ struct AttachmentCommand: AsyncParsableCommand {
             commandName: "rm", abstract: "Remove an attachment. When this returns, its holder writes nothing more.",
             discussion: "Give the image or snapshot, and the attachment's number or its holder.", aliases: ["remove"])
         @OptionGroup var target: ImageArguments
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
@@ -117,8 +118,17 @@ struct AttachmentCommand: AsyncParsableCommand {
                 if let attachment, snapshot != nil, attachment.snapshot != snapshot {
                     throw CommandError(errno: ENOENT, "'\(spec)' has no attachment \(number): see `rbd attachment ls`")
                 }
-                try await images.removeAttachment(number, of: spec.image)
-                guard let attachment, attachment.isNVMe else { return }
+                let planner = ImagePlanner("rbd attachment rm", active, of: cluster)
+                let plan = attachment.map {
+                    planner.plan(
+                        fencing: Plan.Item("attachment", id: "\(info.id):\(number)", name: $0.holder),
+                        name: "'\($0.holder)'", of: info)
+                }
+                try await planOptions.carryOut(
+                    plan ?? Plan(planner.command, targets: [planner.item(info)], losses: []), by: planner,
+                    output: clientOptions.output
+                ) { try await images.removeAttachment(number, of: spec.image) }
+                guard let attachment, attachment.isNVMe, !planOptions.dryRun else { return }
                 let disk = try await NVMeDisk(attachment, of: info, in: active, cluster)
                 Notice.printMessage("on the host, remove the device with: nvme disconnect --nqn=\(disk.subsystem)")
                 // This needs more rights. A record that stays gives no access, and is removed later.

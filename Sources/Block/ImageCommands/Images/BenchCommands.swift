@@ -3,6 +3,7 @@ import CommandSupport
 import Glibc
 import RADOS
 import RBD
+import Reports
 import Wire
 
 /// The options of a benchmark, apart from the I/O type.
@@ -18,6 +19,7 @@ struct BenchOptions: ParsableArguments {
             """)
     var ioPattern = ImageBench.Pattern.seq
     @Option(help: "The percentage of reads, for readwrite.") var rwMixRead = 50
+    @OptionGroup var planOptions: PlanOptions
     @OptionGroup var clientOptions: ClientOptions
 
     func run(_ kind: ImageBench.Kind) async throws {
@@ -26,15 +28,24 @@ struct BenchOptions: ParsableArguments {
             kind, ioPattern, size: ioSize, concurrency: ioThreads, total: ioTotal, readPercent: rwMixRead)
         let output = clientOptions.output
         try await clientOptions.rbd { cluster in
-            try await Interruption.cancelingOnSignal {
-                let pool = try await cluster.pool(spec.place)
-                // A write benchmark must not take the image over from a virtual machine that uses it.
-                try await AsyncImage.with(spec.image, in: pool, toWrite: kind != .read) { image in
-                    guard image.size >= bench.size else {
-                        throw CommandError(
-                            errno: EINVAL, "image '\(spec)' has \(image.size) bytes: give a smaller --io-size")
+            let pool = try await cluster.pool(spec.place)
+            let planner = ImagePlanner("rbd bench", Images(pool: pool), of: cluster)
+            let info = try await planner.images.info(spec.image)
+            guard info.header.size.rawValue >= bench.size else {
+                throw CommandError(
+                    errno: EINVAL, "image '\(spec)' has \(info.header.size.rawValue) bytes: give a smaller --io-size")
+            }
+            let plan =
+                kind == .read
+                ? Plan(planner.command, targets: [planner.item(info)], losses: [])
+                : try await planner.plan(overwriting: info, "wherever the benchmark writes")
+            try await planOptions.carryOut(plan, in: kind == .read ? nil : cluster, pool: spec.pool, output: output) {
+                try await Interruption.cancelingOnSignal {
+                    // A write benchmark must not take the image over from a virtual machine that uses it.
+                    try await AsyncImage.with(spec.image, in: pool, toWrite: kind != .read) { image in
+                        try image.expect(info)
+                        try await BenchmarkRun(bench, image, output).run()
                     }
-                    try await BenchmarkRun(bench, image, output).run()
                 }
             }
         }

@@ -2,6 +2,7 @@ import ArgumentParser
 import CommandSupport
 import RBD
 import Reports
+import Wire
 
 struct DisconnectCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -30,10 +31,15 @@ extension Images {
         of info: ImageInfo, at snapshot: ImageSnapshot? = nil,
         where isMeant: (ServedClients.Client) -> Bool = { _ in true }
     ) async -> String? {
-        let sessions = ((try? await ImageClients(store).servedClients(of: info)) ?? []).filter {
-            $0.snapshot == snapshot?.id
-        }
-        let names = sessions.flatMap(\.clients).filter(isMeant).map { ImageSpec.displayName($0.name) }.sorted()
+        let names = await clients(of: info, at: { $0 == snapshot?.id }, where: isMeant)
         return names.isEmpty ? nil : names.prefix(8).joined(separator: ", ") + (names.count > 8 ? " and others" : "")
+    }
+
+    /// The gateways' clients that use one of these snapshots. Nil stands for the image itself.
+    func clients(
+        of info: ImageInfo, at isUsed: (SnapID?) -> Bool, where isMeant: (ServedClients.Client) -> Bool = { _ in true }
+    ) async -> [String] {
+        let sessions = ((try? await ImageClients(store).servedClients(of: info)) ?? []).filter { isUsed($0.snapshot) }
+        return sessions.flatMap(\.clients).filter(isMeant).map { ImageSpec.displayName($0.name) }.sorted()
     }
 }

@@ -45,10 +45,22 @@ struct ImageGroupCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Remove a group with its snapshots; its images stay.", aliases: ["remove"])
         @OptionGroup var target: GroupOptions
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let group = try target.spec()
-            try await clientOptions.withGroups(in: group.place) { try await $0.remove(group.image) }
+            try await clientOptions.rbd { cluster in
+                let planner = try await ImagePlanner("rbd group rm", in: group.place, of: cluster)
+                let (id, snapshots, pinned) = try await ImageGroups(planner.images.store).lookUp(group.image, at: nil)
+                let item = planner.item(group: group.image, id: id)
+                let plan = Plan(
+                    planner.command, targets: [item],
+                    losses: [item] + snapshots.map { planner.item(group: group.image, id: id, at: $0) },
+                    notes: ["Its images stay."])
+                try await planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
+                    try await pinned.remove(group.image)
+                }
+            }
         }
     }
 
@@ -270,11 +282,20 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Remove a snapshot of a group.", aliases: ["remove"])
         @OptionGroup var target: GroupSnapshotOptions
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (group, snapshot) = try target.spec
-            try await clientOptions.withGroups(in: group.place) {
-                try await $0.removeSnapshot(snapshot, of: group.image)
+            try await clientOptions.rbd { cluster in
+                let planner = try await ImagePlanner("rbd group snap rm", in: group.place, of: cluster)
+                let (id, found, pinned) = try await ImageGroups(planner.images.store).lookUp(group.image, at: snapshot)
+                let items = found.map { planner.item(group: group.image, id: id, at: $0) }
+                let plan = Plan(
+                    planner.command, targets: items, losses: items, notes: ["The images keep their data."],
+                    undoSeconds: try await planner.undoSeconds)
+                try await planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
+                    try await pinned.removeSnapshot(snapshot, of: group.image)
+                }
             }
         }
     }
@@ -300,14 +321,21 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
             commandName: "rollback", abstract: "Restore all images of a group to a snapshot.")
         @OptionGroup var target: GroupSnapshotOptions
         @OptionGroup var progress: ProgressOptions
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (group, snapshot) = try target.spec
             try await clientOptions.rbd { cluster in
-                try await progress.run("Rolling back to group snapshot") {
-                    let images = try await cluster.images(in: group.place)
-                    try await ImageGroups(images, pool: images.poolID).rollBack(
-                        group.image, to: snapshot, progress: $0)
+                let planner = try await ImagePlanner("rbd group snap rollback", in: group.place, of: cluster)
+                let (id, found, pinned) = try await ImageGroups(planner.images.store).lookUp(group.image, at: snapshot)
+                let (infos, own) = try await pinned.imagesToRollBack(group.image, to: snapshot)
+                let plan = try await planner.plan(
+                    rollingBack: try infos.map { ($0, try planner.images.find(own, $0)) },
+                    group: planner.item(group: group.image, id: id, at: found[0]))
+                try await planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
+                    try await progress.run("Rolling back to group snapshot") {
+                        try await pinned.rollBack(group.image, to: snapshot, progress: $0)
+                    }
                 }
             }
         }

@@ -88,6 +88,7 @@ extension RBDCommand {
         @OptionGroup var location: PoolAndImageOptions
         @OptionGroup var sparse: SparseOptions
         @OptionGroup var progress: ProgressOptions
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
         private var image: ImageSpec {
             get throws(CommandError) {
@@ -106,12 +107,17 @@ extension RBDCommand {
             let spec = try image
             let grain = try sparse.grain
             try await clientOptions.rbd { cluster in
-                try await progress.runInterruptible("Importing image diff") { report in
-                    let pool = try await cluster.pool(spec.place)
-                    let file = try InputFile(path)
-                    // If the file can be read twice, damage is found before anything has changed.
-                    if file.size != nil { try DiffCheck.run(file) }
-                    try await ImageImport.importDiff(file, to: spec.image, pool, grain, report)
+                let pool = try await cluster.pool(spec.place)
+                let planner = ImagePlanner("rbd import-diff", Images(pool: pool), of: cluster)
+                let info = try await planner.images.info(spec.image)
+                let plan = try await planner.plan(overwriting: info, "what the diff overwrites or cuts off")
+                try await planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
+                    try await progress.runInterruptible("Importing image diff") { report in
+                        let file = try InputFile(path)
+                        // If the file can be read twice, damage is found before anything has changed.
+                        if file.size != nil { try DiffCheck.run(file) }
+                        try await ImageImport.importDiff(file, to: info, pool, grain, report)
+                    }
                 }
             }
         }

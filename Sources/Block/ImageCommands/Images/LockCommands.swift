@@ -75,6 +75,7 @@ struct LockCommand: AsyncParsableCommand {
             commandName: "rm", abstract: "Take a lock away from its holder; `auto` ends its writes.",
             aliases: ["remove"])
         @OptionGroup var target: ImageArguments
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
@@ -85,8 +86,21 @@ struct LockCommand: AsyncParsableCommand {
                     errno: EINVAL,
                     "'\(ImageSpec.displayName(arguments[1]))' is not a locker: give one as 'rbd lock ls' names it")
             }
-            try await clientOptions.images(in: spec.place) {
-                try await $0.removeLock(Name(arguments[0]), of: client, on: spec.image)
+            try await clientOptions.rbd { cluster in
+                let planner = try await ImagePlanner("rbd lock rm", in: spec.place, of: cluster)
+                let info = try await planner.images.info(spec.image), images = planner.images.pinned(to: info)
+                let (id, owner) = (Name(arguments[0]), info.header.owner)
+                let held = try await images.locks(of: spec.image).first { $0.client == client && Name($0.id) == id }
+                guard let holder = held?.address ?? (owner?.client == client ? owner?.name : nil) else {
+                    throw CommandError(
+                        errno: ENOENT,
+                        "image '\(images.store.displayName(spec.image))' has no such lock: see 'rbd lock ls'")
+                }
+                let lock = Plan.Item("lock", id: "\(arguments[1]) \(id)", name: id)
+                let plan = planner.plan(fencing: lock, name: holder, of: info)
+                try await planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
+                    try await images.removeLock(id, of: client, on: spec.image)
+                }
             }
         }
     }

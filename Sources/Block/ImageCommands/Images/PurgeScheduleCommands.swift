@@ -22,6 +22,7 @@ struct PurgeScheduleCommand: ScheduleCommand {
         @Argument(help: "The time of day of one purge, as in 14:00 (UTC) or 14:00:00-05:00.")
         var startTime: String?
         @OptionGroup var target: PoolScheduleSelector
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func request() throws -> (Schedule, PoolSpec?) { try (schedule, target.scope?.poolSpec) }
@@ -29,10 +30,17 @@ struct PurgeScheduleCommand: ScheduleCommand {
         func run(_ request: (Schedule, PoolSpec?), in cluster: Cluster) async throws {
             let (schedule, poolSpec) = request
             let poolSpecs = try await cluster.pools(poolSpec)
+            var planners: [ImagePlanner] = []
             for poolSpec in poolSpecs {
-                try await cluster.changeSchedules(in: poolSpec) { try await $0.addPurgeSchedule(schedule) }
+                planners.append(try await ImagePlanner("rbd trash purge schedule add", in: poolSpec, of: cluster))
             }
-            guard poolSpec == nil else { return }
+            let plan = try await ImagePlanner.plan(adding: schedule, to: planners)
+            try await planOptions.carryOut(plan, in: cluster, pool: poolSpec?.pool, output: clientOptions.output) {
+                for poolSpec in poolSpecs {
+                    try await cluster.changeSchedules(in: poolSpec) { try await $0.addPurgeSchedule(schedule) }
+                }
+            }
+            guard poolSpec == nil, !planOptions.dryRun else { return }
             clientOptions.output.printMessage(
                 "\(poolSpecs.map(\.description).joined(separator: ", ")): pools that are made later have no schedule")
         }

@@ -127,6 +127,7 @@ extension RBDCommand {
         @Flag(help: "Allow a smaller size, which cuts off the end of the data.") var allowShrink = false
         @OptionGroup var progress: ProgressOptions
         @OptionGroup var machine: MachineOptions
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
@@ -134,7 +135,9 @@ extension RBDCommand {
             // Errors that can be found without a cluster are reported before connecting.
             let size = try NewImage.size(size)
             try await clientOptions.rbd {
-                try await $0.resize(spec, to: size, allowShrink: allowShrink, in: machine.qmp, progress)
+                try await $0.resize(
+                    spec, to: size, allowShrink: allowShrink, in: machine.qmp, progress, planOptions,
+                    clientOptions.output)
             }
         }
     }
@@ -144,12 +147,11 @@ extension RBDCommand {
             commandName: "rm", abstract: "Remove an image and its data.", aliases: ["remove"])
         @OptionGroup var target: ImageOptionsGroup
         @OptionGroup var progress: ProgressOptions
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let spec = try target.imageSpec
-            try await clientOptions.rbd { cluster in
-                try await progress.run("Removing image") { try await cluster.remove(spec, progress: $0) }
-            }
+            try await clientOptions.rbd { try await $0.remove(spec, progress, planOptions, clientOptions.output) }
         }
     }
 }
@@ -157,7 +159,8 @@ extension RBDCommand {
 extension Cluster {
     /// Resizes an image, and its devices on this host. Also resizes the disks of a virtual machine, if its QMP socket is given.
     func resize(
-        _ spec: ImageSpec, to size: ByteCount, allowShrink: Bool, in machine: String?, _ progress: ProgressOptions
+        _ spec: ImageSpec, to size: ByteCount, allowShrink: Bool, in machine: String?, _ progress: ProgressOptions,
+        _ planOptions: PlanOptions, _ output: Output
     ) async throws {
         let devices = HostDevices()
         // Connects first: the image must not lose data if the virtual machine cannot be notified.
@@ -166,9 +169,15 @@ extension Cluster {
         let info = try await images.info(spec.image)
         let identity = try await ImageIdentity(info, of: images.poolID, in: self).description
         try machine?.requireDisk(devices.disk(identity))
-        try await progress.run("Resizing image") {
-            try await images.pinned(to: info).resize(spec.image, to: size, allowShrink: allowShrink, progress: $0)
+        try ImageResize(of: spec.image, in: images.store, to: size, allowShrink: allowShrink).requireShrinkAllowed(info)
+        let plan = try await ImagePlanner("rbd resize", images, of: self).plan(resizing: info, to: size)
+        let shrinks = !plan.losses.isEmpty
+        try await planOptions.carryOut(plan, in: shrinks ? self : nil, pool: spec.pool, output: output) {
+            try await progress.run("Resizing image") {
+                try await images.pinned(to: info).resize(spec.image, to: size, allowShrink: shrinks, progress: $0)
+            }
         }
+        guard !planOptions.dryRun else { return }
         try devices.propagateResize(identity, to: size.rawValue, in: machine)
         guard machine == nil, size != info.header.size,
             let names = await images.clientNames(of: info, where: { !$0.tracksSize })
@@ -178,8 +187,10 @@ extension Cluster {
     }
 
     /// Removes an image and its data, or moves it to the trash if the settings require that.
-    func remove(_ spec: ImageSpec, progress: Progress?) async throws {
-        let images = try await images(in: spec.place)
+    func remove(_ spec: ImageSpec, _ progress: ProgressOptions, _ planOptions: PlanOptions, _ output: Output)
+        async throws
+    {
+        let planner = try await ImagePlanner("rbd rm", in: spec.place, of: self), images = planner.images
         var shared: [String: String] = [:]
         do { shared = try await self.images(in: PoolSpec(pool: spec.pool)).poolSettings() } catch let error as RBDError
         {
@@ -191,8 +202,19 @@ extension Cluster {
             shared[name] = value
         }
         guard let time = try await images.trashTime(ofRemoved: spec.image, poolSettings: shared) else {
-            return try await images.remove(spec.image, progress: progress)
+            let removal = try await planner.preview.removal(of: spec.image)
+            return try await planOptions.carryOut(try await planner.plan(removal), by: planner, output: output) {
+                try await progress.run("Removing image") {
+                    try await images.pinned(spec.image, toID: removal.id).remove(spec.image, progress: $0)
+                }
+            }
         }
-        try await images.moveToTrash(spec.image, keptUntil: time)
+        let info = try await planner.preview.moveToTrash(of: spec.image)
+        let plan = try await planner.plan(movingToTrash: info, keptUntil: time)
+        try await planOptions.carryOut(plan, by: planner, output: output) {
+            try await progress.run("Removing image") { _ in
+                try await images.pinned(to: info).moveToTrash(spec.image, keptUntil: time)
+            }
+        }
     }
 }

@@ -115,43 +115,49 @@ extension SnapshotCommand {
         @Option(help: "The snapshot's number, as `snap ls` shows it.") var snapId: UInt64?
         @Flag(help: "Flatten its clones and remove its protection first.") var force = false
         @OptionGroup var progress: ProgressOptions
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
             let (image, snapshot) = try target.selectors(number: snapId)
             try await clientOptions.rbd { cluster in
-                try await progress.run("Removing snap") { report in
-                    let (images, info) = try await cluster.find(image)
-                    let found = try snapshot.find(in: images, info)
-                    if force || !found.isProtected, let names = await images.clientNames(of: info, at: found) {
+                let (images, info) = try await cluster.find(image)
+                let found = try snapshot.find(in: images, info)
+                guard force || !found.isHidden else {
+                    throw CommandError(
+                        errno: EBUSY,
+                        "snapshot \(found.id) of image '\(info.name)' was removed and is kept for its clones: "
+                            + "flatten them, or give --force")
+                }
+                let clones = force ? try await images.locations(ofChildrenOf: info, at: found.id) : []
+                if let trashed = clones.first(where: { $0.name == nil }) {
+                    throw CommandError(
+                        errno: EBUSY,
+                        "snapshot '\(info.name)@\(found.name)' has a clone in the trash, \(trashed.id): remove or restore it"
+                    )
+                }
+                let planner = ImagePlanner("rbd snap rm", images, of: cluster)
+                let plan = try await planner.plan(removing: found, of: info, isForced: force)
+                try await planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
+                    if !plan.users.isEmpty {
                         Notice.printMessage(
-                            "snapshot '\(info.name)@\(found.name)' is in use by \(names), whose reads will fail")
+                            "snapshot '\(info.name)@\(found.name)' is in use by \(plan.users.prefix(8).joined(separator: ", ")), whose reads will fail"
+                        )
                     }
-                    guard force else {
-                        guard !found.isHidden else {
-                            throw CommandError(
-                                errno: EBUSY,
-                                "snapshot \(found.id) of image '\(info.name)' was removed and is kept for its clones: "
-                                    + "flatten them, or give --force")
+                    try await progress.run("Removing snap") { report in
+                        guard force else { return try await images.removeSnapshot(found, of: info) }
+                        for clone in clones {
+                            guard let name = clone.name else { continue }
+                            try await cluster.images(in: clone.place).pinned(name, toID: clone.id).flatten(
+                                name, progress: report)
                         }
-                        return try await images.removeSnapshot(found, of: info)
+                        if found.isProtected { try await images.protectSnapshot(found, of: info, false) }
+                        // A hidden snapshot is removed automatically with its last clone.
+                        let (_, now) = try await cluster.find(image)
+                        guard now.id == info.id else { throw RBDError.replaced(images.store.displayName(info.name)) }
+                        guard let left = now.header.snapshots.first(where: { $0.id == found.id }) else { return }
+                        try await images.removeSnapshot(left, of: now)
                     }
-                    for child in try await images.locations(ofChildrenOf: info, at: found.id) {
-                        guard let name = child.name else {
-                            throw CommandError(
-                                errno: EBUSY,
-                                "snapshot '\(info.name)@\(found.name)' has a clone in the trash, \(child.id): remove or "
-                                    + "restore it")
-                        }
-                        try await cluster.images(in: child.place).pinned(name, toID: child.id).flatten(
-                            name, progress: report)
-                    }
-                    if found.isProtected { try await images.protectSnapshot(found, of: info, false) }
-                    // A hidden snapshot is removed automatically with its last clone.
-                    let (_, now) = try await cluster.find(image)
-                    guard now.id == info.id else { throw RBDError.replaced(images.store.displayName(info.name)) }
-                    guard let left = now.header.snapshots.first(where: { $0.id == found.id }) else { return }
-                    try await images.removeSnapshot(left, of: now)
                 }
             }
         }
@@ -163,21 +169,27 @@ extension SnapshotCommand {
             abstract: "Remove all snapshots of an image that are not protected.")
         @OptionGroup var target: ImageSelectorOptions
         @OptionGroup var progress: ProgressOptions
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
             let image = try target.image
             try await clientOptions.rbd { cluster in
-                try await progress.run("Removing all snapshots") { report in
-                    let (images, info) = try await cluster.find(image)
-                    do throws(RBDError) { try await images.purgeSnapshots(of: info, progress: report) } catch {
-                        // Ceph's `rbd` succeeds if only protected snapshots remain, and scripts rely on that.
-                        let left = try await cluster.find(image).info.header.snapshots.filter {
-                            !$0.isOfGroup && !$0.isHidden
+                let (images, info) = try await cluster.find(image)
+                let planner = ImagePlanner("rbd snap purge", images, of: cluster)
+                let plan = try await planner.plan(purgingSnapshotsOf: info)
+                try await planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
+                    try await progress.run("Removing all snapshots") { report in
+                        do throws(RBDError) { try await images.purgeSnapshots(of: info, progress: report) } catch {
+                            // Ceph's `rbd` succeeds if only protected snapshots remain, and scripts rely on that.
+                            let left = try await cluster.find(image).info.header.snapshots.filter {
+                                !$0.isOfGroup && !$0.isHidden
+                            }
+                            guard Invocation.current.program == .rbd, error.errno == EBUSY,
+                                left.allSatisfy(\.isProtected)
+                            else { throw error }
+                            clientOptions.output.printMessage("\(error)")
                         }
-                        guard Invocation.current.program == .rbd, error.errno == EBUSY, left.allSatisfy(\.isProtected)
-                        else { throw error }
-                        clientOptions.output.printMessage("\(error)")
                     }
                 }
             }
@@ -190,14 +202,22 @@ extension SnapshotCommand {
             abstract: "Restore an image to a snapshot.", aliases: ["revert"])
         @OptionGroup var target: SnapshotOptionsGroup
         @OptionGroup var progress: ProgressOptions
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
             let (spec, snapshot) = try target.snapshotSpec
             try await clientOptions.rbd { cluster in
                 var sizes = (before: ByteCount(0), after: ByteCount(0))
-                try await progress.run("Rolling back to snapshot") {
-                    sizes = try await cluster.images(in: spec.place).rollBack(spec.image, to: snapshot, progress: $0)
+                let planner = try await ImagePlanner("rbd snap rollback", in: spec.place, of: cluster)
+                let info = try await planner.images.info(spec.image)
+                let found = try planner.preview.rollback(of: info, to: snapshot)
+                let plan = try await planner.plan(rollingBack: [(info, found)])
+                try await planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
+                    try await progress.run("Rolling back to snapshot") {
+                        sizes = try await Images(planner.images.store.pinned(to: info, at: found)).rollBack(
+                            spec.image, to: snapshot, progress: $0)
+                    }
                 }
                 guard sizes.before != sizes.after else { return }
                 var (old, new) = (TextFormat.bytes(sizes.before.rawValue), TextFormat.bytes(sizes.after.rawValue))

@@ -33,6 +33,7 @@ struct SnapshotScheduleCommand: ScheduleCommand {
         var keep: String
         @Flag(help: "Replace the present schedule, if there is one.") var replace = false
         @OptionGroup var target: GroupScheduleSelector
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func request() throws -> (Schedule, Retention, ScheduleTarget) {
@@ -41,20 +42,19 @@ struct SnapshotScheduleCommand: ScheduleCommand {
 
         func run(_ request: (Schedule, Retention, ScheduleTarget), in cluster: Cluster) async throws {
             let (schedule, keep, scope) = request
-            try await cluster.changeSchedules(in: scope.poolSpec) { images in
-                let schedules = SnapshotSchedules(images)
-                let count = try await schedules.imageCount(for: scope.subject)
-                let (most, limit) = (count * keep.most, MapLimits.snapshots)
-                guard most <= limit else {
-                    throw CommandError(
-                        errno: ENOSPC,
-                        """
-                        \(count) images would keep \(most) snapshots, and a pool's limit is \(limit): keep fewer \
-                        of each
-                        """
-                    )
+            let planner = try await ImagePlanner("rbd snap schedule add", in: scope.poolSpec, of: cluster)
+            let count = try await SnapshotSchedules(planner.images).imageCount(for: scope.subject)
+            let (most, limit) = (count * keep.most, MapLimits.snapshots)
+            guard most <= limit else {
+                throw CommandError(
+                    errno: ENOSPC,
+                    "\(count) images would keep \(most) snapshots, and a pool's limit is \(limit): keep fewer of each")
+            }
+            let plan = try await planner.plan(keeping: keep, of: scope.subject, isReplacing: replace)
+            try await planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
+                try await cluster.changeSchedules(in: scope.poolSpec) {
+                    try await SnapshotSchedules($0).add(schedule, keeping: keep, for: scope.subject, replacing: replace)
                 }
-                try await schedules.add(schedule, keeping: keep, for: scope.subject, replacing: replace)
                 let next = TextFormat.time(schedule.next(after: UInt64(Images.systemTime().seconds)))
                 clientOptions.output.printMessage(
                     "\(scope): every \(schedule.intervalText) from \(next) on; \(count) images keep up to "

@@ -33,12 +33,13 @@ struct ImageTaskCommand: AsyncParsableCommand {
         struct Remove: AsyncParsableCommand {
             static let configuration = CommandConfiguration(commandName: "remove", abstract: "Remove an image.")
             @OptionGroup var target: ImageOptionsGroup
+            @OptionGroup var planOptions: PlanOptions
             @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 let spec = try target.imageSpec
                 try await clientOptions.rbd {
-                    try await $0.remove(spec, progress: nil)
-                    clientOptions.printTask("remove", "Removing image", of: spec)
+                    try await $0.remove(spec, .hidden, planOptions, clientOptions.output)
+                    if !planOptions.dryRun { clientOptions.printTask("remove", "Removing image", of: spec) }
                 }
             }
         }
@@ -51,12 +52,13 @@ struct ImageTaskCommand: AsyncParsableCommand {
                 static let configuration = CommandConfiguration(
                     commandName: "remove", abstract: "Remove an image in the trash for good.")
                 @OptionGroup var target: TrashedOptions
+                @OptionGroup var planOptions: PlanOptions
                 @OptionGroup var clientOptions: ClientOptions
                 func run() async throws {
                     let id = try target.id
-                    try await clientOptions.images(in: id.poolSpec) {
-                        try await $0.removeFromTrash(id.id, isForced: false, progress: nil)
-                        clientOptions.printTask("trash remove", "Removing image", of: id)
+                    try await clientOptions.rbd {
+                        try await $0.removeFromTrash(id, isForced: false, .hidden, planOptions, clientOptions.output)
+                        if !planOptions.dryRun { clientOptions.printTask("trash remove", "Removing image", of: id) }
                     }
                 }
             }

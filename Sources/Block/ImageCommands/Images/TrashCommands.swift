@@ -17,6 +17,7 @@ struct TrashCommand: AsyncParsableCommand {
             commandName: "mv", abstract: "Move an image to the trash.", aliases: ["move"])
         @OptionGroup var target: ImageOptionsGroup
         @Option(help: "When it expires, in a form that `date -d` accepts. Default: now.") var expiresAt = "now"
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let spec = try target.imageSpec
@@ -25,7 +26,14 @@ struct TrashCommand: AsyncParsableCommand {
             guard expiry >= now else {
                 throw CommandError(errno: EINVAL, "--expires-at '\(expiresAt)' is in the past: give a later time")
             }
-            try await clientOptions.images(in: spec.place) { try await $0.moveToTrash(spec.image, keptUntil: expiry) }
+            try await clientOptions.rbd { cluster in
+                let planner = try await ImagePlanner("rbd trash mv", in: spec.place, of: cluster)
+                let info = try await planner.preview.moveToTrash(of: spec.image)
+                let plan = try await planner.plan(movingToTrash: info, keptUntil: expiry)
+                try await planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
+                    try await planner.images.pinned(to: info).moveToTrash(spec.image, keptUntil: expiry)
+                }
+            }
         }
     }
 
@@ -82,13 +90,12 @@ struct TrashCommand: AsyncParsableCommand {
         @OptionGroup var target: TrashedOptions
         @OptionGroup var progress: ProgressOptions
         @Flag(help: "Also remove an image whose time has not expired.") var force = false
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let id = try target.id
-            try await clientOptions.rbd { cluster in
-                try await progress.run("Removing image") {
-                    try await cluster.images(in: id.poolSpec).removeFromTrash(id.id, isForced: force, progress: $0)
-                }
+            try await clientOptions.rbd {
+                try await $0.removeFromTrash(id, isForced: force, progress, planOptions, clientOptions.output)
             }
         }
     }
@@ -118,6 +125,7 @@ struct TrashCommand: AsyncParsableCommand {
                 with those that expire first.
                 """)
         var threshold: Double?
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
 
         /// Continues after a failure, and finally reports the images that could not be removed.
@@ -133,17 +141,25 @@ struct TrashCommand: AsyncParsableCommand {
             }
             let time = try DateExpression.parse(expiredBefore ?? "now", for: "--expired-before")
             try await clientOptions.rbd { cluster in
-                try await progress.run("Removing images") { report in
-                    let images = try await cluster.images(in: location)
-                    let selected =
-                        if let threshold {
-                            try await Self.imagesOverThreshold(images, location.pool, threshold, cluster)
-                        } else {
-                            try await images.trash().filter { $0.entry.keptUntil <= time }
-                        }
-                    let failures = await images.purge(selected, progress: report)
-                    guard let first = failures.first else { return }
-                    throw CommandError(errno: first.errno, failures.map(\.description).joined(separator: "; "))
+                let planner = try await ImagePlanner("rbd trash purge", in: location, of: cluster)
+                let images = planner.images
+                let selected =
+                    if let threshold {
+                        try await Self.imagesOverThreshold(images, location.pool, threshold, cluster)
+                    } else {
+                        try await images.trash().filter { $0.entry.keptUntil <= time }
+                    }
+                let (removals, refusals) = await planner.preview.purge(of: selected)
+                let plan = try await planner.plan(purging: removals, leaving: refusals)
+                // Deleted parents that stay still lose the data that nobody can read.
+                let ids = Set(removals.map(\.id))
+                let planned = selected.filter { ids.contains($0.id) || $0.entry.isKeptForDependents }
+                try await planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
+                    try await progress.run("Removing images") { report in
+                        let failures = await images.purge(planned, progress: report) + refusals
+                        guard let first = failures.first else { return }
+                        throw CommandError(errno: first.errno, failures.map(\.description).joined(separator: "; "))
+                    }
                 }
             }
         }
@@ -171,6 +187,21 @@ struct TrashCommand: AsyncParsableCommand {
                 left -= try await images.usage(of: info, at: [nil]).reduce(0) { $0 + Double($1.used) }
             }
             return selected
+        }
+    }
+}
+
+extension Cluster {
+    func removeFromTrash(
+        _ image: TrashedImage, isForced: Bool, _ progress: ProgressOptions, _ planOptions: PlanOptions, _ output: Output
+    ) async throws {
+        let planner = try await ImagePlanner("rbd trash rm", in: image.poolSpec, of: self)
+        let removal = try await planner.preview.removal(
+            fromTrash: image.id, try await planner.images.trashEntry(image.id), isForced: isForced)
+        try await planOptions.carryOut(try await planner.plan(removal), by: planner, output: output) {
+            try await progress.run("Removing image") {
+                try await planner.images.removeFromTrash(image.id, isForced: isForced, progress: $0)
+            }
         }
     }
 }

@@ -4,6 +4,7 @@ import Glibc
 import ImageMirroring
 import RADOS
 import RBD
+import Reports
 import Wire
 
 /// `nacre rbd mirror …`.
@@ -81,6 +82,21 @@ struct PromotionOptions: ParsableArguments {
             "With --force, if there is no witness: your word that the site of this name does not write any more.",
             valueName: "site"))
     var siteIsOff: String?
+    @OptionGroup var planOptions: PlanOptions
+
+    /// What the other site has written, and these copies lack.
+    func losses(of images: [MirroredImage], of mirror: PoolMirror, _ planner: ImagePlanner) async throws -> [Plan.Item]
+    {
+        var promotion = Promotion(mirror, isForced: force, siteIsOff: siteIsOff) { _ in }
+        return try await promotion.preview(images).map { planner.changes(of: $0.image.info, since: $0.base) }
+    }
+
+    func plan(_ command: String, of target: Plan.Item, losing losses: [Plan.Item]) -> Plan {
+        Plan(
+            command, targets: [target], losses: losses,
+            stops: losses.isEmpty ? [] : ["The other site may not write to these images any more."],
+            notes: losses.isEmpty ? [] : ["If the other site returns, a resync keeps its changes there as snapshots."])
+    }
 
     /// Promotes images, and returns an error for each image that could not be promoted.
     func promote(_ images: [MirroredImage], of mirror: PoolMirror) async throws -> [RBDError] {

@@ -41,14 +41,31 @@ struct MirrorImageCommand: AsyncParsableCommand {
         @OptionGroup var target: ImageOptionsGroup
         @Flag(help: "Also if this is not the primary. A copy becomes an ordinary image, in its last complete state.")
         var force = false
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
             let spec = try target.imageSpec
-            try await clientOptions.runMirrorCommand(in: spec.place) {
-                try await $0.disable(spec.image, isForced: force)
+            try await clientOptions.rbd { cluster in
+                try await cluster.withMirror(in: spec.place) { mirror in
+                    let planner = ImagePlanner("rbd mirror image disable", Images(mirror.store), of: cluster)
+                    let info = try await mirror.store.info(spec.image), image = MirroredImage(info, in: mirror.store)
+                    if let image, !force { try await mirror.requireMayDisable(image) }
+                    let link = image.map {
+                        Plan.Item(
+                            "mirror", id: "\($0.mirror.globalID)", name: planner.label(info.name),
+                            "a new one copies all data again")
+                    }
+                    let copy = ["The copy returns to its last complete state, and becomes an ordinary image."]
+                    let plan = Plan(
+                        planner.command, targets: [planner.item(info)], losses: link.map { [$0] } ?? [],
+                        stops: image?.mirror.isCopy == true ? copy : planner.mirror(of: info))
+                    try await planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
+                        try await mirror.pinned(to: info).disable(spec.image, isForced: force)
+                        clientOptions.output.show(line: "Mirroring disabled")
+                    }
+                }
             }
-            clientOptions.output.show(line: "Mirroring disabled")
         }
     }
 
@@ -107,11 +124,19 @@ struct MirrorImageCommand: AsyncParsableCommand {
 
         func run() async throws {
             let spec = try target.imageSpec
-            try await clientOptions.runMirrorCommand(in: spec.place) { mirror in
-                let image = try await MirroredImage(spec.image, in: mirror.store)
-                if let failure = try await promotion.promote([image], of: mirror).first { throw failure }
+            try await clientOptions.rbd { cluster in
+                try await cluster.withMirror(in: spec.place) { mirror in
+                    let planner = ImagePlanner("rbd mirror image promote", Images(mirror.store), of: cluster)
+                    let image = try await MirroredImage(spec.image, in: mirror.store)
+                    let plan = promotion.plan(
+                        planner.command, of: planner.item(image.info),
+                        losing: try await promotion.losses(of: [image], of: mirror, planner))
+                    try await promotion.planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
+                        if let failure = try await promotion.promote([image], of: mirror).first { throw failure }
+                        clientOptions.output.show(line: "Image promoted to primary")
+                    }
+                }
             }
-            clientOptions.output.show(line: "Image promoted to primary")
         }
     }
 

@@ -198,11 +198,26 @@ struct MirrorPoolCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            try await changeImages("Promoted", in: try location.spec, clientOptions, where: { $0 != .primary }) {
-                [promotion] in
-                promotion.force ? [] : try await $0.awaitNewCopies()
-            } then: { [promotion] images, mirror in
-                try await promotion.promote(images, of: mirror)
+            let location = try location.spec
+            try await clientOptions.rbd { cluster in
+                let planner = try await ImagePlanner("rbd mirror pool promote", in: location, of: cluster)
+                var losses: [Plan.Item] = []
+                for place in promotion.force ? try await mirroredPlaces(at: location, of: cluster) : [] {
+                    losses += try await cluster.withMirror(in: place) { mirror in
+                        try await promotion.losses(
+                            of: try await mirror.mirroredImages(), of: mirror,
+                            ImagePlanner(planner.command, Images(mirror.store), of: cluster))
+                    }
+                }
+                let plan = promotion.plan(planner.command, of: planner.place, losing: losses)
+                try await promotion.planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
+                    try await changeImages("Promoted", in: location, clientOptions, where: { $0 != .primary }) {
+                        [promotion] in
+                        promotion.force ? [] : try await $0.awaitNewCopies()
+                    } then: { [promotion] images, mirror in
+                        try await promotion.promote(images, of: mirror)
+                    }
+                }
             }
         }
     }
@@ -243,9 +258,7 @@ struct MirrorPoolCommand: AsyncParsableCommand {
         then body: @escaping @Sendable ([MirroredImage], PoolMirror) async throws -> [RBDError]
     ) async throws {
         try await clientOptions.rbd { cluster in
-            _ = try await cluster.withMirror(in: location) { try await $0.requireMode() }
-            let locations =
-                location.namespace.isEmpty ? try await cluster.mirroredLocations(in: location.pool) : [location]
+            let locations = try await mirroredPlaces(at: location, of: cluster)
             try await warnOfUnmirroredNamespaces(of: location, cluster)
             let tasks = locations.map { location in
                 Task {
@@ -268,6 +281,12 @@ struct MirrorPoolCommand: AsyncParsableCommand {
             for failure in failures.dropLast() { Notice.printMessage("\(failure)") }
             if let last = failures.last { throw last }
         }
+    }
+
+    /// A namespace, or a pool with its mirrored namespaces. Throws if it is not mirrored.
+    private static func mirroredPlaces(at location: PoolSpec, of cluster: Cluster) async throws -> [PoolSpec] {
+        _ = try await cluster.withMirror(in: location) { try await $0.requireMode() }
+        return location.namespace.isEmpty ? try await cluster.mirroredLocations(in: location.pool) : [location]
     }
 
     /// The mode `pool` does not cover the namespaces, which is easy to miss.

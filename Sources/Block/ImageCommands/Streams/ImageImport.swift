@@ -70,11 +70,13 @@ enum ImageImport {
     }
 
     static func importDiff(
-        _ file: InputFile, to name: Name, _ pool: RADOSPool, _ grain: Int, _ report: Progress?
+        _ file: InputFile, to info: ImageInfo, _ pool: RADOSPool, _ grain: Int, _ report: Progress?
     ) async throws {
         var input = StreamInput()
         var decoder = DiffDecoder()
+        let name = info.name
         let importer = DiffImporter(name, in: pool, isNew: false, grain: grain, report: Notice.printMessage)
+        importer.pin(info)
         try await withImporter(importer) { importer in
             while !decoder.isEnded {
                 let record = try readRecord(&input, file) { (input: inout StreamInput) throws(WireError) in
