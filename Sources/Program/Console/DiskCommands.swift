@@ -5,6 +5,8 @@ import Commands
 import Daemons
 @preconcurrency import Glibc
 import Monitor
+import RADOS
+import Reports
 import Wire
 
 /// `nacre disk …`.
@@ -42,13 +44,17 @@ struct DiskCommand: AsyncParsableCommand {
             abstract: "Create and start OSDs on empty disks, or start those of a disk from another host.")
         @Argument(help: ArgumentHelp("Block devices, or empty directories.", valueName: "disk")) var disks: [String]
         @OptionGroup var new: NewDiskArguments
+        @OptionGroup var planning: HostPlanOptions
         @OptionGroup var host: HostOptions
 
         func run() async throws {
             let options = try new.options()
             try await host.withDisks { host throws(CommandError) in
-                try await host.add(disks, options)
-                try await host.check()
+                let plan = try await host.plan(adding: disks, options)
+                try await planning.carryOut(plan, in: plan.losses.isEmpty ? nil : host.cluster) {
+                    try await host.add(disks, options.limited(to: plan))
+                    try await host.check()
+                }
             }
         }
     }
@@ -63,13 +69,17 @@ struct DiskCommand: AsyncParsableCommand {
         @Argument(help: ArgumentHelp("The old disk: its OSD, such as osd.3, or its device.")) var old: String
         @Argument(help: "The new block device, or an empty directory.") var new: String
         @OptionGroup var choices: NewDiskArguments
+        @OptionGroup var planning: HostPlanOptions
         @OptionGroup var host: HostOptions
 
         func run() async throws {
             let options = try choices.options()
             try await host.withDisks { host throws(CommandError) in
-                try await host.replace(old, by: new, options)
-                try await host.check()
+                let plan = try await host.plan(replacing: old, by: new, options)
+                try await planning.carryOut(plan, in: host.cluster) {
+                    try await host.replace(old, by: new, options.limited(to: plan))
+                    try await host.check()
+                }
             }
         }
     }
@@ -80,10 +90,14 @@ struct DiskCommand: AsyncParsableCommand {
             discussion: "It is refused if the other disks cannot hold all copies.", aliases: ["remove"])
         @Argument(help: diskHelp) var disk: String
         @Flag(help: "Overwrite the disk with zeros afterwards, and delete its key.") var wipe = false
+        @OptionGroup var planning: HostPlanOptions
         @OptionGroup var host: HostOptions
 
         func run() async throws {
-            try await host.withDisks { host throws(CommandError) in try await host.remove(disk, wipes: wipe) }
+            try await host.withDisks { host throws(CommandError) in
+                let plan = try await host.plan(removing: disk, wipes: wipe, isChecked: planning.options.dryRun)
+                try await planning.carryOut(plan, in: host.cluster) { try await host.remove(disk, wipes: wipe) }
+            }
         }
     }
 
@@ -164,6 +178,18 @@ struct HostOptions: ParsableArguments {
         guard geteuid() == 0 else { throw CommandError(errno: EPERM, "this command works on disks: run it as root") }
         let (monitors, key) = try monitorsAndKey()
         try await HostDisks.with(monitors: monitors, key: key, printMessage: announce, body)
+    }
+}
+
+/// `PlanOptions` for commands whose only result is their plan.
+struct HostPlanOptions: ParsableArguments {
+    @OptionGroup var options: PlanOptions
+    @Option(name: .shortAndLong, help: "The form of the plan.") var format = OutputFormat.plain
+
+    func carryOut(_ plan: Plan, in cluster: Cluster?, _ step: () async throws -> Void) async throws(CommandError) {
+        do { try await options.carryOut(plan, in: cluster, output: format.output(isPretty: false), step) } catch {
+            throw CommandError(error)
+        }
     }
 }
 

@@ -11,11 +11,14 @@ struct ResetCommand: AsyncParsableCommand {
             and is refused while a running cluster of several hosts needs this one. The disks are not overwritten.
             """)
     @Flag(help: "Confirm in advance.") var yesIReallyMeanIt = false
+    @OptionGroup var planning: HostPlanOptions
 
     func run() async throws {
         guard geteuid() == 0 else { throw CommandError(errno: EPERM, "this command works on disks: run it as root") }
-        try await HostReset(printMessage: announce).run { victim throws(CommandError) in
-            if !yesIReallyMeanIt { try confirmDestruction("this host has \(victim)") }
+        let reset = try await HostReset(printMessage: announce)
+        try await planning.carryOut(reset.plan, in: nil) {
+            if !yesIReallyMeanIt { try confirmDestruction("this host has \(reset.contents)") }
+            try reset.run()
         }
     }
 }

@@ -41,6 +41,7 @@ struct MasterKeyCommand: AsyncParsableCommand {
             discussion: "No object changes. A gateway that still has the key records it again.")
         @Argument(help: "The key's number.") var number: UInt32
         @Flag(help: "Also if objects need it, because it is lost.") var force = false
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
@@ -56,10 +57,16 @@ struct MasterKeyCommand: AsyncParsableCommand {
                         errno: EBUSY,
                         "\(count) version(s) need master key \(number): keep it, or add --force if it is lost")
                 }
-                try await s3.withStore { store throws(S3Error) in
-                    try await store.index.registry.remove([
-                        .masterKey(number), .usedMasterKey(number), .hasAllMasterKeys,
-                    ])
+                let key = Plan.Item("master-key", id: "\(number)", name: Name("\(number)"), "its check value")
+                let plan = Plan(
+                    "s3 master-key forget", targets: [key], losses: [key],
+                    stops: count == 0 ? [] : ["\(count) version(s) cannot be read without this key."])
+                try await planOptions.carryOut(plan, in: s3.cluster, output: s3.output) {
+                    try await s3.withStore { store throws(S3Error) in
+                        try await store.index.registry.remove([
+                            .masterKey(number), .usedMasterKey(number), .hasAllMasterKeys,
+                        ])
+                    }
                 }
             }
         }

@@ -40,9 +40,9 @@ package struct S3Administration: Sendable {
         return min(stats.maxAvail, stats.quotaBytes - min(stats.quotaBytes, stats.stored))
     }
 
-    private func run(_ body: (S3Users) async throws(RADOSError) -> Void) async throws(CommandError) {
+    func run<Value>(_ body: (S3Users) async throws(RADOSError) -> Value) async throws(CommandError) -> Value {
         let users = S3Users(index: try await S3Pools(of: cluster).index)
-        do throws(RADOSError) { try await body(users) } catch { throw CommandError(error) }
+        do throws(RADOSError) { return try await body(users) } catch { throw CommandError(error) }
     }
 
     /// Runs `body` with the S3 store. It writes no data, so the store needs no instance id.
@@ -135,9 +135,7 @@ package struct S3Administration: Sendable {
 
     /// Shows a user with keys, limits and buckets.
     package func showUser(_ name: Name) async throws(CommandError) {
-        var found: S3Users.User?
-        try await run { users throws(RADOSError) in found = try await users.user(name) }
-        guard let user = found else { return }
+        let user = try await user(name)
         let sharing = try await withStore { store throws(S3Error) in try await store.sharing(of: name) }
         let report = S3UserReport(
             user: user.name, displayName: user.displayName,
@@ -158,13 +156,13 @@ package struct S3Administration: Sendable {
 
     /// Removes a user who has no buckets.
     package func removeUser(_ name: Name) async throws(CommandError) {
-        try await requireUser(name)
+        _ = try await user(name)
         try await withStore { store throws(S3Error) in _ = try await store.index.registry.record(.formerUser(name)) }
         try await run { users throws(RADOSError) in try await users.remove(name) }
     }
 
-    private func requireUser(_ name: Name) async throws(CommandError) {
-        try await run { users throws(RADOSError) in _ = try await users.user(name) }
+    func user(_ name: Name) async throws(CommandError) -> S3Users.User {
+        try await run { users throws(RADOSError) in try await users.user(name) }
     }
 
     /// Adds an access key to a user.
@@ -201,7 +199,7 @@ package struct S3Administration: Sendable {
     }
 
     func removeURLKeys(of user: Name) async throws(CommandError) {
-        try await requireUser(user)
+        _ = try await self.user(user)
         try await withStore { store throws(S3Error) in try await store.removeURLKeys(of: user) }
     }
 }

@@ -122,8 +122,16 @@ package enum S3Subcommands {
             static let configuration = CommandConfiguration(
                 commandName: "rm", abstract: "Remove a user who has no buckets, with the keys.", aliases: ["remove"])
             @Argument(help: "The user's name.") var name: Name
+            @OptionGroup var planOptions: PlanOptions
             @OptionGroup var clientOptions: ClientOptions
-            func run() async throws { try await clientOptions.s3 { try await $0.removeUser(name) } }
+            func run() async throws {
+                try await clientOptions.s3 { s3 in
+                    let plan = try await s3.plan(removingUser: name)
+                    try await planOptions.carryOut(plan, in: s3.cluster, output: s3.output) {
+                        try await s3.removeUser(name)
+                    }
+                }
+            }
         }
     }
 
@@ -136,8 +144,16 @@ package enum S3Subcommands {
             static let configuration = CommandConfiguration(
                 commandName: "rm-temp-url", abstract: "Remove all keys of a user's temporary URLs of Swift.")
             @Argument(help: "The user's name.") var name: Name
+            @OptionGroup var planOptions: PlanOptions
             @OptionGroup var clientOptions: ClientOptions
-            func run() async throws { try await clientOptions.s3 { try await $0.removeURLKeys(of: name) } }
+            func run() async throws {
+                try await clientOptions.s3 { s3 in
+                    let plan = try await s3.plan(removingURLKeysOf: name)
+                    try await planOptions.carryOut(plan, in: s3.cluster, output: s3.output) {
+                        try await s3.removeURLKeys(of: name)
+                    }
+                }
+            }
         }
 
         struct Create: AsyncParsableCommand {
@@ -187,8 +203,16 @@ package enum S3Subcommands {
                 aliases: ["remove"])
             @Argument(help: "The user's name.") var name: Name
             @Argument(help: "The access key.") var accessKey: String
+            @OptionGroup var planOptions: PlanOptions
             @OptionGroup var clientOptions: ClientOptions
-            func run() async throws { try await clientOptions.s3 { try await $0.removeKey(accessKey, of: name) } }
+            func run() async throws {
+                try await clientOptions.s3 { s3 in
+                    let plan = try await s3.plan(removingKey: accessKey, of: name)
+                    try await planOptions.carryOut(plan, in: s3.cluster, output: s3.output) {
+                        try await s3.removeKey(accessKey, of: name)
+                    }
+                }
+            }
         }
     }
 }

@@ -23,15 +23,16 @@ struct HostCommand: AsyncParsableCommand {
                 """)
         @Argument(help: "Its name, as `host ls` shows it.") var host: String
         @Flag(help: "Undo the drain, so that it stores data again.") var undo = false
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
             try await clientOptions.withAdministration { monitor in
-                guard !undo else {
-                    return clientOptions.output.printMessage(
-                        try await monitor.sendChange("host drain", ["host": host, "undo": "true"]))
-                }
-                clientOptions.output.printMessage(try await monitor.sendChange("host drain", ["host": host]))
+                let arguments = undo ? ["host": host, "undo": "true"] : ["host": host]
+                guard let admitted = try await planOptions.admitting("host drain", arguments, to: monitor, output: monitor.output)
+                else { return }
+                clientOptions.output.printMessage(try await admitted.sendChange("host drain", arguments))
+                guard !undo else { return }
                 var last = -1
                 while true {
                     guard let now = try await Self.fetchHosts(monitor).first(where: { $0.host == host }) else {
@@ -70,6 +71,7 @@ struct HostCommand: AsyncParsableCommand {
                 """, aliases: ["remove"])
         @Argument(help: "Its name, as `host ls` shows it.") var host: String
         @Flag(help: "Give up the data that only its OSDs have.") var yesIReallyMeanIt = false
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             func key() -> KeySource { clientOptions.identity.key(of: clientOptions.cluster.cluster) }
@@ -79,7 +81,7 @@ struct HostCommand: AsyncParsableCommand {
             while isUnfinished {
                 do {
                     try await clientOptions.withAdministration {
-                        isUnfinished = try await steps.performNextStep($0, key: key())
+                        isUnfinished = try await steps.performNextStep($0, key: key(), planOptions)
                     }
                 } catch let error as CommandError {
                     guard steps.isTransient(error) else { throw error }
@@ -117,9 +119,16 @@ struct HostRemovalSteps: Sendable {
 
     /// Performs the next step, and returns false if none is left. `key` is the key with which the connection has
     /// authenticated.
-    mutating func performNextStep(_ asked: Administration, key: KeySource) async throws(CommandError) -> Bool {
+    mutating func performNextStep(_ monitors: Administration, key: KeySource, _ planOptions: PlanOptions)
+        async throws(CommandError) -> Bool
+    {
         var arguments = ["host": host]
         if isForced { arguments["yes-i-really-mean-it"] = "true" }
+        // The plan of the first step includes the later ones.
+        guard
+            let asked = hasStarted
+                ? monitors : try await planOptions.admitting("host rm", arguments, to: monitors, output: output)
+        else { return false }
         let report: HostRemovalReport = try await asked.report("host rm", arguments)
         hasStarted = true
         if let administrator = report.administrator?.entry {

@@ -176,11 +176,23 @@ struct PGActions: Sendable {
     private static let maxAttempts = 240
 
     /// Marks the unfound objects of a PG as lost, in batches. Throws if an OSD that is down may still have them.
-    func markUnfoundLost(_ name: String, _ remedy: Remedy, isConfirmed: Bool) async throws(CommandError) {
+    func markUnfoundLost(_ name: String, _ remedy: Remedy, isConfirmed: Bool, _ options: PlanOptions) async throws {
         let pg = try await resolve(name)
-        var done = UnfoundOutcome(pgid: pg.id.description, decision: remedy.rawValue)
         let objects = try await waitForBlockSearch(in: pg)
         if remedy == .delete, !isConfirmed { try await refuseToRemoveReadableData(of: objects, in: pg) }
+        let down = Set(objects.flatMap(\.mightHave)).sorted().map { "osd.\($0)" }.joined(separator: ", ")
+        let plan = Plan(
+            "pg mark-unfound-lost \(remedy.rawValue)", targets: [Plan.Item("pg", id: "\(pg.id)", name: Name("\(pg.id)"))],
+            losses: objects.map { Plan.Item("object", id: "\($0.name)@\($0.snap) \($0.need)", name: Name($0.name), $0.loss) },
+            users: Set(objects.compactMap(\.image)).sorted().map { "image '\($0)'" },
+            notes: down.isEmpty ? [] : ["The command is refused while \(down) may still have them."])
+        try await options.carryOut(plan, in: connection.cluster, pool: pg.pool, output: output) {
+            try await giveUp(objects, in: pg, remedy)
+        }
+    }
+
+    private func giveUp(_ objects: [UnfoundReport.Object], in pg: PG, _ remedy: Remedy) async throws(CommandError) {
+        var done = UnfoundOutcome(pgid: pg.id.description, decision: remedy.rawValue)
         done.recordLosses(in: objects)
         var (attempt, lost) = (0, try await recordLosses(in: pg, except: []))
         func show() async {

@@ -132,10 +132,11 @@ struct PlacementGroupCommand: AsyncParsableCommand {
         @Argument(help: "The PG, such as 1.2f.") var pgid: String
         @Argument(help: "revert to older versions, or delete.") var remedy: PGActions.Remedy
         @Flag(help: "Also delete objects that have an older version or readable blocks.") var yesIReallyMeanIt = false
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             try await clientOptions.actOnPGs {
-                try await $0.markUnfoundLost(pgid, remedy, isConfirmed: yesIReallyMeanIt)
+                try await $0.markUnfoundLost(pgid, remedy, isConfirmed: yesIReallyMeanIt, planOptions)
             }
         }
     }

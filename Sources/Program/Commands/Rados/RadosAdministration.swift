@@ -14,6 +14,8 @@ struct RadosAdministration: Sendable {
     let output: Output
     /// Writes text unchanged to standard output.
     let write: @Sendable (String) -> Void
+    /// If set, the name must still stand for this pool.
+    var poolID: PoolID?
 
     /// The request size in bytes for reading or writing a whole object.
     static let part = 4 << 20
@@ -69,11 +71,16 @@ struct RadosAdministration: Sendable {
 
     /// Opens the pool.
     func openPool() async throws(CommandError) -> RADOSPool {
-        do { return try await cluster.pool(named: poolName, namespace: namespace) } catch {
+        let pool: RADOSPool
+        do { pool = try await cluster.pool(named: poolName, namespace: namespace) } catch {
             throw CommandError(
                 errno: Self.status,
                 "error opening pool \(poolName): (\(error.errno)) \(String(cString: strerror(error.errno)))")
         }
+        guard pool.id == poolID ?? pool.id else {
+            throw CommandError(errno: Self.status, "another pool has got the name '\(poolName)' meanwhile")
+        }
+        return pool
     }
 
     /// Runs `body` with an object. An error names the action and the object.

@@ -75,14 +75,20 @@ extension RadosCommand {
         }
     }
 
-    struct Truncate: RadosPoolCommand {
+    struct Truncate: DestructiveRadosCommand {
         static let configuration = CommandConfiguration(commandName: "truncate", abstract: "Set an object's size.")
         @Argument(help: "The object.") var object: String
         @Argument(help: "Its size in bytes.") var length: UInt64
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var options: PoolOptions
 
-        func run(in rados: RadosAdministration) async throws {
+        func losses(in rados: RadosAdministration) async throws -> [Plan.Item] {
             guard length <= StorageLimits.objectSize else { throw rados.failure("truncating", object, errno: EFBIG) }
+            let size = try await rados.size(of: object, for: "truncating") ?? 0
+            return size > length ? [rados.item("data", of: object, "the \(size - length) bytes beyond \(length)")] : []
+        }
+
+        func perform(in rados: RadosAdministration) async throws {
             try await rados.run("truncating", object) { try await $0.perform([.truncate(size: length)], on: $1) }
         }
     }
@@ -169,13 +175,18 @@ extension RadosCommand {
         }
     }
 
-    struct Remove: RadosPoolCommand {
+    struct Remove: DestructiveRadosCommand {
         static let configuration = CommandConfiguration(commandName: "rm", abstract: "Remove objects.")
         @Argument(help: "The objects.") var objects: [String]
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var options: PoolOptions
 
+        func losses(in rados: RadosAdministration) async throws -> [Plan.Item] {
+            try await rados.items("object", of: objects, for: "removing")
+        }
+
         /// Stops at the first object that cannot be removed.
-        func run(in rados: RadosAdministration) async throws {
+        func perform(in rados: RadosAdministration) async throws {
             for object in objects {
                 try await rados.run("removing", object) { try await $0.perform([.remove], on: $1) }
             }

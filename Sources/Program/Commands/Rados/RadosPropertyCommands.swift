@@ -176,13 +176,18 @@ extension RadosCommand {
         }
     }
 
-    struct ClearMaps: RadosPoolCommand {
+    struct ClearMaps: DestructiveRadosCommand {
         static let configuration = CommandConfiguration(
             commandName: "clearomap", abstract: "Remove all keys of objects' maps.")
         @Argument(help: "The objects.") var objects: [String]
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var options: PoolOptions
 
-        func run(in rados: RadosAdministration) async throws {
+        func losses(in rados: RadosAdministration) async throws -> [Plan.Item] {
+            try await rados.items("omap", of: objects, for: "clearing omap keys")
+        }
+
+        func perform(in rados: RadosAdministration) async throws {
             for object in objects {
                 try await rados.run("clearing omap keys", object) {
                     try await $0.perform([.assertExists, .clearOmap], on: $1)

@@ -5,6 +5,7 @@ import ObjectStore
 import Protocol
 import RADOS
 import RBD
+import Reports
 import Storage
 import Wire
 
@@ -17,13 +18,15 @@ extension RadosCommand {
         func run(in rados: RadosAdministration) async throws { try await rados.export(to: file) }
     }
 
-    struct Import: RadosPoolCommand {
+    struct Import: DestructiveRadosCommand {
         static let configuration = CommandConfiguration(
             commandName: "import",
             abstract: "Import the objects of a file of `export`. Objects with the same names are replaced.")
         @Argument(help: "The file.") var file: String
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var options: PoolOptions
-        func run(in rados: RadosAdministration) async throws { try await rados.importObjects(from: file) }
+        func losses(in rados: RadosAdministration) async throws -> [Plan.Item] { try await rados.replaced(by: file) }
+        func perform(in rados: RadosAdministration) async throws { try await rados.importObjects(from: file) }
     }
 
     struct Purge: AsyncParsableCommand {
@@ -31,10 +34,14 @@ extension RadosCommand {
             commandName: "purge", abstract: "Remove all objects of a pool.")
         @Argument(help: "The pool's name.") var name: Name
         @Flag(help: "Confirm the loss of all its objects.") var yesIReallyReallyMeanIt = false
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await clientOptions.withRadosAdministration(name) {
-                try await $0.purge(isConfirmed: yesIReallyReallyMeanIt)
+            try await clientOptions.withRadosAdministration(name) { rados in
+                try await rados.requirePurgeable(isConfirmed: yesIReallyReallyMeanIt || planOptions.dryRun)
+                let all = Plan.Item(
+                    "objects", id: "\(try await rados.openPool().id)", name: name, "all, also of images")
+                try await rados.carryOut("purge", losing: [all], planOptions) { try await $0.purge() }
             }
         }
     }
@@ -150,17 +157,35 @@ extension RadosAdministration {
         }
     }
 
+    /// The objects of the pool that an import would replace. Throws if the file is truncated.
+    fileprivate func replaced(by file: String) async throws(CommandError) -> [Plan.Item] {
+        let pool = try await openWholePool()
+        let input = try ImportFile(file)
+        do {
+            guard try input.read(Self.exportMagic.count) == Self.exportMagic else {
+                throw CommandError(errno: Self.status, "\(file) is no export of `nacre rados export`")
+            }
+            var found: [Plan.Item] = []
+            while let part = try Self.readPart(input, file) {
+                if case .end = part { break }
+                guard case .object(let name, _) = part, try await attributes(of: name, in: pool) != nil else {
+                    continue
+                }
+                found.append(Plan.Item("object", id: "\(name)", name: Name("\(name)")))
+            }
+            // The import reads the file again.
+            try input.rewind()
+            return found
+        } catch {
+            throw transferFailure("importing", error)
+        }
+    }
+
     /// Writes the objects in a file to the pool. Objects with the same names are replaced, others stay.
     fileprivate func importObjects(from file: String) async throws(CommandError) {
         let pool = try await openWholePool()
         let input = try ImportFile(file)
         do {
-            // A truncated file is rejected before anything is written.
-            guard try input.read(Self.exportMagic.count) == Self.exportMagic else {
-                throw CommandError(errno: Self.status, "\(file) is no export of `nacre rados export`")
-            }
-            while let part = try Self.readPart(input, file) { if case .end = part { break } }
-            try input.rewind()
             _ = try input.read(Self.exportMagic.count)
             var current: (name: ObjectName, offset: UInt64)?
             while let part = try Self.readPart(input, file) {
@@ -191,19 +216,27 @@ extension RadosAdministration {
         }
     }
 
-    /// Removes all objects of the pool.
-    fileprivate func purge(isConfirmed: Bool) async throws(CommandError) {
+    fileprivate func requirePurgeable(isConfirmed: Bool) async throws(CommandError) {
         guard isConfirmed else {
             throw CommandError(
                 errno: Self.status,
                 "this DESTROYS all objects of pool '\(poolName)', images among them: add --yes-i-really-really-mean-it")
         }
-        let pool = try await openWholePool()
+        _ = try await openWholePool()
         do {
             if let use = try await cluster.uses(ofPool: poolName).first {
                 throw CommandError(
                     errno: Self.status, "pool '\(poolName)' is left as it is: \(use) needs it, so remove that first")
             }
+        } catch {
+            throw transferFailure("purging", error)
+        }
+    }
+
+    /// Removes all objects of the pool.
+    fileprivate func purge() async throws(CommandError) {
+        let pool = try await openWholePool()
+        do {
             var next: ListingPosition? = ListingPosition(0)
             while let position = next {
                 let listing = try await pool.list(from: position, prefix: .empty)
@@ -224,7 +257,9 @@ extension RadosAdministration {
 
     /// Opens the pool across all namespaces, so that objects have their full names.
     private func openWholePool() async throws(CommandError) -> RADOSPool {
-        try await RadosAdministration(cluster: cluster, pool: poolName, output: output, write: write).openPool()
+        var whole = RadosAdministration(cluster: cluster, pool: poolName, output: output, write: write)
+        whole.poolID = poolID
+        return try await whole.openPool()
     }
 
     private static func readPart(_ input: ImportFile, _ file: String) throws -> Part? {

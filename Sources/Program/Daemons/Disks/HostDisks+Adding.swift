@@ -3,6 +3,8 @@ import ClusterMap
 import CommandSupport
 import Commands
 import Glibc
+import Reports
+import Synchronization
 import Monitor
 import OSD
 import ObjectStore
@@ -101,6 +103,21 @@ extension HostDisks {
     }
 
     // MARK: Checks
+
+    /// What `createOSDs` would wipe. Nothing is examined unless the options allow wiping.
+    func disksToWipe(_ paths: [String], _ options: NewDiskOptions) async throws(CommandError) -> [Plan.Item] {
+        guard options.confirmWipe != nil else { return [] }
+        let lock = try lockDiskList(), wiped = Mutex<[(path: String, content: String)]>([])
+        defer { withExtendedLifetime(lock) {} }
+        let (disks, map) = (try OSDDisks(in: directory), try await fetchNewestMap())
+        var options = options
+        options.confirmWipe = { path, content in wiped.withLock { $0.append((path, content)) } }
+        for (index, path) in (paths + [options.journal].compactMap(\.self)).enumerated() {
+            guard let real = LocalFile.resolvedPath(path) else { continue }
+            _ = try await classifyCandidate(real, isJournal: index == paths.count, encrypts: false, options, disks, map)
+        }
+        return wiped.withLock { $0 }.map { Self.contents(of: $0.path, $0.content) }
+    }
 
     private func classifyCandidate(
         _ path: String, isJournal: Bool, encrypts: Bool, _ options: NewDiskOptions, _ disks: OSDDisks, _ map: OSDMap

@@ -4,27 +4,46 @@ import Commands
 import Glibc
 import ObjectStore
 import RADOS
+import Reports
 import Wire
 
 /// `nacre reset`: returns this host to its state after the installation of the package. It can be repeated after an
 /// interruption.
 package struct HostReset {
     private let directory = HostUnits.directory
+    private let member: Membership?
+    private let disks: OSDDisks
     private let printMessage: (String) -> Void
     private static let advice = "To destroy the whole cluster, run `systemctl stop nacre` on all its hosts first"
 
-    package init(printMessage: @escaping (String) -> Void) { self.printMessage = printMessage }
-
-    /// `confirm` gets a sentence about what will be destroyed, and throws unless the user agrees.
-    package func run(confirm: (String) throws(CommandError) -> Void) async throws(CommandError) {
-        let (member, disks) = (try Membership(in: directory), try OSDDisks(in: directory))
+    /// Finds what the host has. Throws if it may not be reset.
+    package init(printMessage: @escaping (String) -> Void) async throws(CommandError) {
+        self.printMessage = printMessage
+        (member, disks) = (try Membership(in: HostUnits.directory), try OSDDisks(in: HostUnits.directory))
         guard member != nil || access(directory + "/mon", F_OK) != 0 else {
             throw CommandError(
                 errno: EOPNOTSUPP, "this host was not set up with `nacre up --setup`: remove its daemons by hand")
         }
         if let member { try await refuseIfStillMember(member) }
+    }
+
+    /// What will be destroyed, for a sentence.
+    package var contents: String {
         let paths = disks.disks.keys.sorted().compactMap(disks.currentPath(of:))
-        try confirm("all data and keys in " + Set([directory] + paths).sorted().joined(separator: ", "))
+        return "all data and keys in " + Set([directory] + paths).sorted().joined(separator: ", ")
+    }
+
+    package var plan: Plan {
+        let host = Plan.Item(
+            "host", id: member?.cluster.map { "\($0)" } ?? HostName.current, name: Name(HostName.current), contents)
+        let osds = (member?.known.stores.values).map(Array.init)?.sorted { $0.osd < $1.osd } ?? []
+        return Plan(
+            "reset", targets: [host],
+            losses: [host] + osds.map { Plan.Item("osd", id: "\($0.id)", name: Name("\($0.osd)")) },
+            stops: ["All services of this host stop."])
+    }
+
+    package func run() throws(CommandError) {
         try HostUnits.uninstall()
         for (name, store) in member?.known.stores ?? [:]
         where disks.disks[disks.sharedDisk(of: name) ?? name]?.kind.id == nil {

@@ -229,11 +229,14 @@ public struct S3Users: Sendable {
 
     /// Removes one of a user's keys. Gateways accept it for a few more seconds.
     public func removeKey(_ accessKey: String, from user: Name) async throws(RADOSError) {
-        guard try await readRecord(of: user).record.keys.contains(accessKey) else {
-            throw RADOSError(errno: Errno.noEntry, "S3 user '\(user)' has no access key '\(accessKey)'")
-        }
+        try await requireKey(accessKey, of: user)
         try await removeKey(accessKey, of: user)
         try await updateRecord(user) { $0.keys.removeAll { $0 == accessKey } }
+    }
+
+    package func requireKey(_ accessKey: String, of user: Name) async throws(RADOSError) {
+        guard try await !readRecord(of: user).record.keys.contains(accessKey) else { return }
+        throw RADOSError(errno: Errno.noEntry, "S3 user '\(user)' has no access key '\(accessKey)'")
     }
 
     /// Limits what a user may store. Nil leaves a limit as it is, and 0 removes it.
@@ -266,13 +269,15 @@ public struct S3Users: Sendable {
     /// Removes a user and its keys. The user must have no buckets.
     public func remove(_ user: Name) async throws(RADOSError) {
         let record = try await readRecord(of: user).record
-        let left = try await buckets(of: user)
-        if let first = left.first {
-            throw RADOSError(
-                errno: Errno.notEmpty,
-                "S3 user '\(user)' has \(left.count) buckets, such as '\(first)': remove them first")
-        }
+        try await requireNoBuckets(of: user)
         for key in record.keys { try await removeKey(key, of: user) }
         _ = try await perform([.remove], on: UserRecord.object(user), user)
+    }
+
+    package func requireNoBuckets(of user: Name) async throws(RADOSError) {
+        let left = try await buckets(of: user)
+        guard let first = left.first else { return }
+        throw RADOSError(
+            errno: Errno.notEmpty, "S3 user '\(user)' has \(left.count) buckets, such as '\(first)': remove them first")
     }
 }
