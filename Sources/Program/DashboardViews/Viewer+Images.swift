@@ -51,7 +51,4 @@ extension ImageHeader {
         let name = snapshots.first { $0.id == rollingBack }?.name ?? ""
         return "It is being rolled back to '\(name)', and cannot be opened. If that was interrupted, repeat it."
     }
-
-    /// The snapshots that users have made, oldest first.
-    var visibleSnapshots: [ImageSnapshot] { snapshots.filter { !$0.isHidden && !$0.isTemporary && !$0.isOfGroup } }
 }

@@ -134,7 +134,7 @@ def test_images_are_changed_in_a_namespace(cluster, anna):
     assert "clone" not in cluster.rbd.json("ls", "vms")
     change(anna, "snapshot/remove", **at, confirm="--help")
     cluster.rbd("snap", "create", "vms/team/help@last")
-    assert "lost: last." in anna.get("/api/snapshot/purge/preview", image=at["image"])["loss"][0]
+    assert "Lost: snapshot 'vms/team/help@last'" in anna.get("/api/snapshot/purge/preview", image=at["image"])["loss"][0]
     change(anna, "snapshot/purge", image=at["image"], confirm="help")
     change(anna, "image/trash", image=at["image"], confirm="help")
     (entry,) = cluster.rbd.json("trash", "ls", "vms/team")
@@ -169,7 +169,8 @@ def test_backups_are_restored_and_schedules_edited(cluster, admin):
         (first,) = cluster.nacre.json(*listing)
         if settings:
             edited = subject | settings | {"keep": "2"}
-            assert f"keeps {settings['keep']}." in admin.get(f"/api/schedule/{kind}/set/preview", **edited)["loss"][0]
+            loss = admin.get(f"/api/schedule/{kind}/set/preview", **edited)["loss"]
+            assert f"keeps {settings['keep']}." in " ".join(loss)
             change(admin, f"schedule/{kind}/set", **edited, confirm="saved")
             assert cluster.nacre.json(*listing) == [first | {"keep": "2"}]
             change(admin, f"schedule/{kind}/set", **edited | {"interval": "2d"}, confirm="saved")

@@ -407,3 +407,65 @@ def test_mirror_is_shown_and_its_schedule_edited(workspace, hosts):
         assert "7h" in listing()
         tab.change("Remove", near="7h")
         assert "7h" not in listing()
+
+
+def test_trash_dialog_names_the_purge_that_removes_the_image(cluster, tab):
+    cluster.create_pool("purged")
+    cluster.create_image("purged/vm", "1M")
+    cluster.rbd("snap", "schedule", "add", "1m", "--keep", 5, "--pool", "purged")
+    cluster.rbd("trash", "purge", "schedule", "add", "1m", "--pool", "purged")
+    wait_until("a snapshot is taken", lambda: cluster.rbd.json("snap", "ls", "purged/vm"), timeout=150)
+    cluster.rbd("snap", "schedule", "rm", "--pool", "purged")
+    tab.visit("image", name="purged/vm")
+    tab.click("Move to trash")
+    tab.shows("The purge at", "removes it for good, with its", "scheduled snapshot", within="dialog .check")
+    tab.finish(confirm="vm")
+    wait_until("the image is purged", lambda: not cluster.rbd.json("trash", "ls", "purged"), timeout=150)
+    assert "scheduled purge of the trash" in cluster.nacre("log", "last", 20, "info", "audit")
+
+
+def test_stale_dialog_changes_no_other_image(cluster, tab):
+    for name in "shop", "shop-new":
+        cluster.create_image(f"vms/{name}", "1M")
+        cluster.rbd("snap", "create", f"vms/{name}@nightly")
+    write(cluster, "vms/shop-new", data := random_bytes(MIB))
+    first, second = (cluster.rbd.json("info", f"vms/{name}")["id"] for name in ("shop", "shop-new"))
+    tab.visit("image", name="vms/shop")
+    tab.click("Roll back", near="nightly")
+    tab.shows(first, within="dialog .check")
+    tab.fill(confirm="shop")
+    # The page must not see the new plan before the request is sent.
+    tab.call("Network.enable")
+    tab.call("Fetch.enable", patterns=[{"urlPattern": "*/preview*"}])
+    cluster.rbd("rename", "vms/shop", "vms/shop-old")
+    cluster.rbd("rename", "vms/shop-new", "vms/shop")
+    tab.submit()
+    tab.shows("othing was changed", within="dialog .error")
+    tab.call("Fetch.disable")
+
+    tab.shows(second, within="dialog .check")
+    assert tab.evaluate("document.querySelector('dialog .primary').disabled")
+    assert tab.evaluate("document.querySelector('input[name=confirm]').value") == ""
+    assert cluster.content("vms/shop") == data
+
+
+def test_forgotten_target_is_no_backup(cluster, tab):
+    cluster.nacre("backup", "target", "add", "usb", cluster.path / "usb")
+    cluster.create_image("vms/lone", "1M")
+    cluster.nacre("backup", "create", "vms/lone", "--to", "usb")
+    tab.visit("image", name="vms/lone")
+    tab.shows("ago, in usb", within="dl")
+    cluster.nacre("backup", "target", "rm", "usb")
+    cluster.nacre("backup", "target", "add", "usb", cluster.path / "empty")
+    tab.wait("the backup is gone", "!document.querySelector('dl').innerText.includes('in usb')")
+    tab.click("Move to trash")
+    tab.shows("No backup of it is recorded", within="dialog .check")
+    cluster.nacre("backup", "target", "rm", "usb")
+
+
+def test_new_pool_warns_of_its_copies(tab):
+    tab.click("Create pool")
+    tab.fill(pool="wide", copies=7)
+    tab.shows("7", within="dialog .check")
+    tab.fill(copies=2)
+    tab.shows("min_size", within="dialog .check")

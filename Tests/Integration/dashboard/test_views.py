@@ -80,7 +80,7 @@ def test_image_shows_its_user_and_only_visible_relatives(dashboard, cluster, rea
     def loss():
         return " ".join(owner.get("/api/image/trash/preview", image="rbd/gold")["loss"])
 
-    wait_until("the preview names what keeps the image", lambda: "while it has snapshots and clones" in loss())
+    wait_until("the preview names what keeps the image", lambda: "while it has clones" in loss())
 
 
 def test_unfinished_work_on_an_image_is_shown(cluster, reader):

@@ -8,7 +8,10 @@ extension Route {
     private struct Preview: Report {
         let command: String
         /// What the change costs, in sentences.
-        let loss: [String]
+        var loss: [String] = []
+        /// Absent if the command has none, if it is unknown, or if the command would be refused.
+        var plan: Plan?
+        var refusal: String?
         /// The value that the parameter `confirm` must have.
         let confirm: Name?
     }
@@ -22,6 +25,8 @@ extension Route {
 
     /// How long a request waits for its job.
     private static let answerTime: Duration = .seconds(2)
+
+    private static let shownLosses = 6
 
     static let changes = [rights] + Change.all.flatMap { [perform($0), preview($0)] }
 
@@ -56,10 +61,16 @@ extension Route {
         .get("\(prefix)\(change.path)/preview", "Preview: \(change.summary)", change.parameters.map(\.optional)) {
             call in
             try change.requireRights(of: call.session.key, call.arguments)
-            return Preview(
-                command: change.commandLine(call.arguments),
-                loss: change.isComplete(call.arguments) ? try await change.loss(call) : [],
-                confirm: change.nameToConfirm(call.arguments))
+            var preview = Preview(
+                command: change.commandLine(call.arguments), confirm: change.nameToConfirm(call.arguments))
+            guard change.isComplete(call.arguments) else { return preview }
+            switch change.isPlanned ? try await DryRun.outcome(of: change, for: call) : nil {
+            case .planned(let plan): (preview.plan, preview.loss) = (plan, plan.sentences(naming: shownLosses))
+            case .refused(let reason): (preview.refusal, preview.loss) = (reason, ["This would be refused: \(reason)."])
+            case .unknown(let reason): preview.loss = ["What would be lost is unknown: \(reason)."]
+            case nil: preview.loss = try await change.warnings(call)
+            }
+            return preview
         }
     }
 }

@@ -40,5 +40,7 @@ struct TextPattern: Equatable {
     static let duration = TextPattern("[0-9]+[smhdw]", "a number of minutes, hours, days or weeks", example: "12h")
     static let timeOfDay = TextPattern(#"[0-9][0-9:+Z\-]*"#, "a time of day", example: "02:00")
     static let retention = TextPattern("[0-9]+[hdwmy]?(,[0-9]+[hdwmy]?)*", "a number, or periods", example: "7d,4w")
+    static let date = TextPattern(#"[0-9A-Za-z][0-9A-Za-z:+ \-]*"#, "a date or a time", example: "7 days")
+    static let digest = TextPattern("[0-9a-f]{16}", "the digest of a plan")
     static let healthCheck = TextPattern("[A-Z][A-Z0-9_]*", "the code of a health check", example: "OSD_DOWN")
 }

@@ -16,28 +16,27 @@ extension Change {
             needs: .write(.image)),
         Change(
             "image/flatten", "Flatten a clone", "It gets all its data, and needs its parent no longer.",
-            command: "rbd flatten {image}", [.image], needs: .write(.image), loss: lossOfCopying),
+            command: "rbd flatten {image}", [.image], needs: .write(.image), warnings: warningsOfCopying),
         Change(
             "image/trash", "Move an image to the trash", "It can be restored until it is removed from there.",
-            command: "rbd trash mv {image}", [.image], needs: .write(.image), confirming: .image,
-            loss: { try await DeletionWarning.ofTrashing($0.arguments.spec, for: $0.viewer()) }),
+            command: "rbd trash mv {image} --expires-at={expires_at}",
+            [
+                .image,
+                Parameter("expires_at", "Keep until", .text(.date), help: "No purge removes it earlier. Default: now.")
+                    .optional,
+            ],
+            needs: .write(.image), confirming: .image),
         Change(
             "image/remove", "Remove an image", "It does not go to the trash. It may also be incomplete.",
-            command: "rbd rm {image}", [.image], needs: .write(.image), confirming: .image,
-            loss: { ["All data of \(try $0.arguments.spec) is lost, with its scheduled snapshots."] }),
+            command: "rbd rm {image}", [.image], needs: .write(.image), confirming: .image),
         Change(
             "trash/restore", "Restore an image from the trash", "It returns with its snapshots.",
             command: "rbd trash restore {pool}/{id} --image={name}",
             [.place, .trashID, Parameter("name", "New name", .text(.name), help: "Default: its old name.").optional],
             needs: .write(.place)),
         Change(
-            "trash/remove", "Remove an image from the trash", "This cannot be undone.",
-            command: "rbd trash rm {pool}/{id}", [.place, .trashID], needs: .write(.place), confirming: .trashID,
-            loss: {
-                try await DeletionWarning.ofRemoving(
-                    trashed: $0.arguments.required("id"), in: PoolSpec(parsing: $0.arguments.required("pool")),
-                    for: $0.viewer())
-            }),
+            "trash/remove", "Remove an image from the trash", "Its scheduled snapshots go with it.",
+            command: "rbd trash rm {pool}/{id}", [.place, .trashID], needs: .write(.place), confirming: .trashID),
     ]
 
     private static let clone = Parameter("destination", "New image", .text(.image))
@@ -53,16 +52,14 @@ extension Change {
         Change(
             "snapshot/rollback", "Roll back to a snapshot", "The image gets the content that it had then.",
             command: "rbd snap rollback {image}@{snapshot}", [.image, .snapshot], needs: .write(.image),
-            confirming: .image, loss: { try await DeletionWarning.ofRollback(to: $0.arguments.spec, for: $0.viewer()) }),
+            confirming: .image),
         Change(
-            "snapshot/remove", "Remove a snapshot", "This cannot be undone.",
+            "snapshot/remove", "Remove a snapshot", "The image keeps its present data.",
             command: "rbd snap rm {image}@{snapshot}", [.image, .snapshot], needs: .write(.image),
-            confirming: .snapshot,
-            loss: { try await DeletionWarning.ofRemoving(snapshot: $0.arguments.spec, for: $0.viewer()) }),
+            confirming: .snapshot),
         Change(
-            "snapshot/purge", "Remove all snapshots", "This cannot be undone.", command: "rbd snap purge {image}",
-            [.image], needs: .write(.image), confirming: .image,
-            loss: { try await DeletionWarning.ofPurging(snapshotsOf: $0.arguments.spec, for: $0.viewer()) }),
+            "snapshot/purge", "Remove all snapshots", "Protected snapshots stay.", command: "rbd snap purge {image}",
+            [.image], needs: .write(.image), confirming: .image),
     ]
 
     private static let openTarget = Right.command(BackupTargetRecord.fetchCommand, [.read, .execute])
@@ -79,19 +76,12 @@ extension Change {
                 .image, .target, Parameter("backup", "Backup", .text(.name), help: "Default: the newest.").optional,
                 Parameter("image_id", "Image ID", .text(.name), help: "If several images had this name.").optional,
                 restored.optional,
-            ], needs: .read(.image), .write(restored, or: .image), openTarget, loss: lossOfCopying),
+            ], needs: .read(.image), .write(restored, or: .image), openTarget, warnings: warningsOfCopying),
     ]
 
-    private static func lossOfCopying(_ call: Call) async throws -> [String] {
-        let spec = try call.arguments.spec
-        return try await DeletionWarning.ofCopying(
+    private static func warningsOfCopying(_ call: Call) async throws -> [String] {
+        let spec = try ImageSpec(parsing: call.arguments.required("image"))
+        return try await SpaceWarning.ofCopying(
             spec, into: call.arguments.place(restored)?.pool ?? spec.pool, for: call.viewer())
-    }
-}
-
-extension Arguments {
-    /// The image, with its snapshot if one is named.
-    fileprivate var spec: ImageSpec {
-        get throws { try ImageSpec(parsing: required("image") + (self["snapshot"].map { "@" + $0 } ?? "")) }
     }
 }

@@ -7,8 +7,7 @@ extension Change {
             [.s3User, Parameter("display_name", "Display name", .text(.line)).optional], needs: .s3),
         Change(
             "s3/user/remove", "Remove an S3 user", "The user must have no buckets.", command: "s3 user rm {user}",
-            [.s3User], needs: .s3, confirming: .s3User,
-            loss: { _ in ["All keys of the user are lost, and clients that use them lose their access."] }),
+            [.s3User], needs: .s3, confirming: .s3User),
         Change(
             "s3/key/create", "Create an S3 key", "The user's other keys stay valid.",
             command: "s3 key create {user} --bucket={bucket} --format=json",
@@ -17,7 +16,6 @@ extension Change {
         Change(
             "s3/key/remove", "Remove an S3 key", "The user's buckets and other keys stay.",
             command: "s3 key rm {user} {access_key}", [.s3User, Parameter("access_key", "Access key", .text(.line))],
-            needs: .s3, confirming: .s3User,
-            loss: { _ in ["The key is lost, and clients that use it lose their access within ten seconds."] }),
+            needs: .s3, confirming: .s3User),
     ]
 }

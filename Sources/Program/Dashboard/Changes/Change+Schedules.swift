@@ -1,8 +1,4 @@
 import Authentication
-import DashboardViews
-import ImageCommands
-import RBD
-import Wire
 
 extension Change {
     private static let image = Parameter("image", "Image", .text(.name), help: "Default: all images of the pool.")
@@ -28,8 +24,7 @@ extension Change {
             "schedule/snapshot/set", "Schedule snapshots",
             "This replaces the present schedule, if there is one.",
             command: "rbd snap schedule add {interval} {start} --keep={keep} \(groupOptions) --replace",
-            [.place, image, group, interval, start, keep], needs: .write(.place), confirming: image, group, .place,
-            loss: lossOfSnapshots),
+            [.place, image, group, interval, start, keep], needs: .write(.place), confirming: image, group, .place),
         Change(
             "schedule/snapshot/remove", "Remove a snapshot schedule", "The snapshots that it has taken stay.",
             command: "rbd snap schedule rm \(groupOptions)", [.place, image, group], needs: .write(.place)),
@@ -40,8 +35,7 @@ extension Change {
                 + "--keep-removed={keep_removed} --verify={verify} \(groupOptions) --replace",
             [.place, image, group, .target, interval, start, keep, keepRemoved.optional, verify.optional],
             needs: .read(.place), .command("backup schedule add", [.read, .write, .execute]), confirming: image, group,
-            .place,
-            loss: lossOfBackups),
+            .place),
         Change(
             "schedule/backup/remove", "Remove a backup schedule", "The backups that it has made stay.",
             command: "backup schedule rm --to={target} \(groupOptions)", [.place, image, group, .target],
@@ -58,37 +52,10 @@ extension Change {
             "schedule/trash/add", "Schedule purges of the trash",
             "At these times, all expired images in the trash are removed for good.",
             command: "rbd trash purge schedule add {interval} {start} \(poolOptions)", [.place, interval, start],
-            needs: .write(.place), confirming: .place,
-            loss: { try await DeletionWarning.ofPurging($0.arguments.scope.poolSpec, for: $0.viewer()) }),
+            needs: .write(.place), confirming: .place),
         Change(
             "schedule/trash/remove", "Remove a purge schedule", "The images in the trash stay.",
             command: "rbd trash purge schedule rm {interval} {start} \(poolOptions)", [.place, interval, start],
             needs: .write(.place)),
     ]
-
-    private static func lossOfSnapshots(_ call: Call) async throws -> [String] {
-        try await DeletionWarning.ofKeeping(
-            call.arguments.retention, snapshotsOf: call.arguments.scope, for: call.viewer())
-    }
-
-    private static func lossOfBackups(_ call: Call) async throws -> [String] {
-        let arguments = call.arguments
-        let ofRemoved =
-            arguments[keepRemoved.name].map { ["The backups of a removed image are lost after \($0)."] } ?? []
-        return try await DeletionWarning.ofKeeping(
-            arguments.retention, backupsOf: arguments.scope, at: arguments.required("target"), for: call.viewer())
-            + ofRemoved
-    }
-}
-
-extension Arguments {
-    fileprivate var retention: Retention { get throws { try Retention(parsing: required("keep")) } }
-
-    fileprivate var scope: ScheduleTarget {
-        get throws {
-            let subject: SnapshotSchedule.Subject? =
-                self["image"].map { .image(Name($0)) } ?? self["group"].map { .group(Name($0)) }
-            return ScheduleTarget(try PoolSpec(parsing: required("pool")), subject ?? .place)
-        }
-    }
 }

@@ -12,8 +12,10 @@ package struct Change: Sendable {
     let rights: [Right]
     /// Refuses a request that the command would ignore.
     let check: @Sendable (Call) async throws -> Void
-    /// Says what the change would cost. It gets all required arguments of the command.
-    let loss: @Sendable (Call) async throws -> [String]
+    /// Whether the command has `--dry-run`, whose plan the preview shows.
+    let isPlanned: Bool
+    /// Advice for a change that loses nothing, and so has no plan. It gets all required arguments of the command.
+    let warnings: @Sendable (Call) async throws -> [String]
     private let template: String
     private let commandParameters: [Parameter]
     private let confirmed: [Parameter]
@@ -22,24 +24,30 @@ package struct Change: Sendable {
 
     private static let confirmation = Parameter(
         "confirm", "Confirm", .text(.any), help: "The name of what is affected, as the preview gives it.")
+    private static let digest = Parameter(
+        "plan", "Plan", .text(.digest),
+        help: "The digest of the preview's plan. The change fails if its targets or losses are different by now."
+    ).optional
 
     /// In `command`, `{size}` stands for a parameter, and `{pool.name}` and `{pool.namespace}` for the parts of a
     /// place. A word is left out if its optional value is missing. A destructive change is `confirming` parameters:
-    /// the user must type the value of the first that is given, for an image without its pool.
+    /// the user must type the value of the first that is given, for an image without its pool. It is planned.
     init(
         _ path: String, _ summary: String, _ description: String, command: String, _ parameters: [Parameter],
-        needs rights: Right..., confirming confirmed: Parameter...,
+        needs rights: Right..., confirming confirmed: Parameter..., isPlanned: Bool = false,
         check: @escaping @Sendable (Call) async throws -> Void = { _ in },
-        loss: @escaping @Sendable (Call) async throws -> [String] = { _ in [] }
+        warnings: @escaping @Sendable (Call) async throws -> [String] = { _ in [] }
     ) {
         (self.path, self.summary, self.description, self.rights) = (path, summary, description, rights)
         (template, commandParameters, self.confirmed) = (command, parameters, confirmed)
-        (self.check, self.loss) = (check, loss)
+        (self.check, self.warnings, self.isPlanned) = (check, warnings, isPlanned || !confirmed.isEmpty)
     }
 
     var id: String { path.replacing("/", with: "_") }
 
-    package var parameters: [Parameter] { commandParameters + (confirmed.isEmpty ? [] : [Self.confirmation]) }
+    package var parameters: [Parameter] {
+        commandParameters + (confirmed.isEmpty ? [] : [Self.confirmation]) + (isPlanned ? [Self.digest] : [])
+    }
 
     func isComplete(_ arguments: Arguments) -> Bool {
         commandParameters.allSatisfy { !$0.isRequired || arguments[$0.name] != nil }
@@ -53,8 +61,15 @@ package struct Change: Sendable {
 
     // MARK: The command
 
-    /// The command's arguments. A missing value appears as its name in capitals.
+    /// The command's arguments, with the plan that the user has confirmed.
     package func words(_ arguments: Arguments) -> [String] {
+        typedWords(arguments) + (arguments[Self.digest.name].map { ["--plan=\($0)"] } ?? [])
+    }
+
+    func dryRunWords(_ arguments: Arguments) -> [String] { typedWords(arguments) + ["--dry-run", "--format=json"] }
+
+    /// A missing value appears as its name in capitals.
+    private func typedWords(_ arguments: Arguments) -> [String] {
         template.split(separator: " ").compactMap { word in
             let pieces = word.split(omittingEmptySubsequences: false, whereSeparator: "{}".contains)
             let filled = pieces.enumerated().compactMap { index, piece in
@@ -76,7 +91,7 @@ package struct Change: Sendable {
 
     /// The command, as it is typed in a shell.
     package func commandLine(_ arguments: Arguments) -> String {
-        (["nacre"] + words(arguments)).map { word in
+        (["nacre"] + typedWords(arguments)).map { word in
             let isPlain = word.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_./@:,=+".contains($0)) }
             let parts = word.split(atByte: "'", omittingEmptySubsequences: false)
             return isPlain ? word : "'" + parts.joined(separator: #"'\''"#) + "'"

@@ -1,6 +1,7 @@
 // The dialog through which every change goes.
 //
-// The API's description gives its title and fields. The change's preview gives the command, and what will be lost.
+// The API's description gives its title and fields. The change's preview gives the command and its plan. The request
+// names the plan that the user has seen, and fails if that no longer holds.
 
 import {make, update} from '../common/dom.js';
 import {joined, sentence} from '../common/format.js';
@@ -83,6 +84,10 @@ class Change {
   #job = null;
   #error = '';
   #isSending = false;
+  /** The plan that is shown, and the command that it belongs to. */
+  #plan = {command: '', digest: ''};
+  /** How often the plan has changed under the user's eyes. Each change renews the form. */
+  #changes = 0;
 
   /** @param {Options} options */
   constructor(label, route, subject, options) {
@@ -104,21 +109,24 @@ class Change {
         event.preventDefault();
         this.#submit();
       };
-      return make('form', {'data-key': joined(this.path, ...subject, this.#job?.state), onsubmit},
+      const content = this.#job ? jobContent(this.#job) : this.#form(operation.description, schema);
+      return make('form', {'data-key': joined(this.path, ...subject, this.#job?.state, `${this.#changes}`), onsubmit},
         make('div', make('h1', {id: 'dialog-title'}, operation.summary), quiet(joined(...subject))),
-        this.#job ? jobContent(this.#job) : this.#form(operation.description, schema));
+        content);
     });
   }
 
   #form(description, {properties: schemas, required = []}) {
-    const {confirm: isDestructive, ...parameters} = schemas;
+    const {confirm: isDestructive, plan: isPlanned, ...parameters} = schemas;
     const fields = Object.entries(parameters).filter(([name]) => !(name in this.subject));
     // `rbd/` is the beginning of a name, and no mistake yet.
     const given = Object.entries(this.values)
       .filter(([name, value]) => name in parameters && !`${value}`.endsWith('/'));
     const {value: preview, unknown} = read(`${this.path}/preview`, Object.fromEntries(given), 10);
     const loss = preview?.loss ?? [];
-    const isConfirmed = !isDestructive || preview?.confirm && this.values.confirm === preview.confirm;
+    if (isPlanned && !this.#isSending) this.#notePlan(preview);
+    const isConfirmed = !isDestructive
+      || preview?.confirm && !preview.refusal && this.values.confirm === preview.confirm;
     return [
       make('div', message(description)),
       make('div.fields', fields.map(([name, schema]) => this.#field(name, schema, required.includes(name)))),
@@ -133,6 +141,20 @@ class Change {
         make(isDestructive && loss.length ? 'button.primary.danger' : 'button.primary',
           {disabled: !isConfirmed, 'aria-busy': String(this.#isSending)}, this.label === 'Edit' ? 'Save' : this.label)),
     ];
+  }
+
+  /** Notes the plan of a preview. If the same command has another one than before, the user must confirm again. */
+  #notePlan(preview) {
+    const {command = '', plan} = preview ?? {};
+    const isSame = command === this.#plan.command;
+    // A plan that is unknown for a moment does not release the request from the last one.
+    if (isSame && !plan) return;
+    if (isSame && this.#plan.digest && plan.digest !== this.#plan.digest) {
+      delete this.values.confirm;
+      this.#changes += 1;
+      this.#error = 'What this affects has changed. Read it again';
+    }
+    this.#plan = {command, digest: plan?.digest ?? ''};
   }
 
   #field(name, schema, required) {
@@ -164,7 +186,8 @@ class Change {
     this.#isSending = true;
     this.#error = '';
     redraw();
-    const answer = await this.#follow(await request('POST', this.path, filled(this.values)));
+    const fields = filled({...this.values, plan: this.#plan.digest});
+    const answer = await this.#follow(await request('POST', this.path, fields));
     this.#isSending = false;
     this.#finish(answer);
     refresh();

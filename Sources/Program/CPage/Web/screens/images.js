@@ -24,7 +24,7 @@ const COLUMNS = [
   column('Size', detail(details => size(details.size))),
   column('Snapshots', detail(details => count(details.snapshots))),
   column('Last snapshot', detail(details => details.last_snapshot && ago(details.last_snapshot))),
-  column('Last backup', detail(details => details.last_backup && ago(details.last_backup))),
+  column('Backup last seen', detail(details => details.last_backup && ago(details.last_backup))),
   column('Writes/s', ({load}) => load && count(load.write_op_per_sec), 'writes'),
   column('Reads/s', ({load}) => load && count(load.read_op_per_sec), 'reads'),
   column('Write / read ms', ({load}) => load && `${load.write_ms.toFixed(1)} / ${load.read_ms.toFixed(1)}`, 'latency'),
@@ -102,7 +102,7 @@ function imageProperties({image, details: {value: details}, users, last_backups:
   return properties({
     'Used by': list(users, 'nobody', ({name, peers}) => [name, peers.length > 0 && quiet(` for ${peers.join(', ')}`)]),
     'Writer': details?.owner,
-    'Last backup': list(backups, 'none', ({target, time}) =>
+    'Backup last seen': list(backups, 'none', ({target, time}) =>
       [orUnknown(time, ago), ', in ', targetLink(target, image)]),
     'Mirror': mirror ? known(mirror, row => [`${row.role} · `, mirrorState(row), ' · lag ', lag(row)]) : 'not mirrored',
     'Clone of': parent && [relative(parent), parent.snapshot && `@${parent.snapshot}`],

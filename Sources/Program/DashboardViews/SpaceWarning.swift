@@ -3,7 +3,7 @@ import Reports
 import Viewers
 import Wire
 
-extension DeletionWarning {
+package enum SpaceWarning {
     /// Warns unless all data of the image would fit into the pool. The image may exist only as a backup.
     package static func ofCopying(_ spec: ImageSpec, into pool: Name, for viewer: Viewer) async throws -> [String] {
         let space: SpaceReport = try await viewer.monitors.report("df")
