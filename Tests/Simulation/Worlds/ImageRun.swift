@@ -88,7 +88,7 @@ package final class ImageRun {
 
     private func perform(_ step: Plan.Step) {
         switch step {
-        case .run(let words): runCommand(words, timeoutMilliseconds: nil)
+        case .run(let words): runPlanned(words)
         case .interrupt(let milliseconds, let words): runCommand(words, timeoutMilliseconds: milliseconds)
         case .start(let spec): start(spec)
         case .load(let load): run.machine(named: load.machine)?.start(load)
@@ -139,6 +139,18 @@ package final class ImageRun {
             && run.faults.periods(withEffectSince: run.ago(seconds: 1)).isEmpty
     }
 
+    private func runPlanned(_ typed: [String]) {
+        guard site.world.checksPlans, isCalm, CommandRisk(of: typed).losesImages else {
+            runCommand(typed, timeoutMilliseconds: nil)
+            return
+        }
+        // The command itself may disrupt the cluster, so only faults count afterwards.
+        let began = site.now
+        PlanOracle(run: run, workstation: workstation).check(
+            typed.map(withTrashID), isCalm: { run.faults.periods(withEffectSince: began).isEmpty },
+            execute: { runCommand($0, timeoutMilliseconds: nil) })
+    }
+
     @discardableResult
     private func runCommand(_ typed: [String], timeoutMilliseconds: Int?) -> Workstation.Result {
         let words = typed.map(withTrashID), risk = CommandRisk(of: words), wasCalm = isCalm
@@ -154,6 +166,10 @@ package final class ImageRun {
         if outcome == .refused { (run.isDisrupted, run.mayHaveLostData) = before }
         if outcome != .refused, words.starts(with: ["osd", "blocklist"]), words.contains("add") {
             run.hasBlocklistedHost = true
+        }
+        if outcome != .refused, words.contains("add") {
+            run.hasPurgeSchedule = run.hasPurgeSchedule || words.contains("purge-schedule")
+            run.hasSchedules = run.hasSchedules || words.contains { $0.hasSuffix("schedule") }
         }
         if status == 0 { result.commands[words.joined(separator: " "), default: 0] += 1 }
         guard status == nil, timeoutMilliseconds == nil, wasCalm, isCalm else { return ended }

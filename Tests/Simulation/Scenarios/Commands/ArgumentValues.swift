@@ -25,7 +25,7 @@ package enum ArgumentValues {
         "pretty-format", "help", "version", "in-file", "out-file", "out", "map", "bundle", "qmp", "pool", "namespace",
         "image", "snap", "image-id", "snap-id", "group", "dest", "dest-pool", "dest-namespace", "dest-snap",
         "dest-group",
-        "group-pool", "group-namespace", "image-pool", "image-namespace",
+        "group-pool", "group-namespace", "image-pool", "image-namespace", "dry-run", "plan",
     ]
 
     private static let table = ofImages.merging(ofCluster) { $1 }

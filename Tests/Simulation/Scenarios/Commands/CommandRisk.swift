@@ -6,6 +6,8 @@ package struct CommandRisk {
     package let disruptsCluster: Bool
     /// It may give up acknowledged writes.
     package let forfeitsData: Bool
+    /// It may remove or cut images or snapshots at once, so its plan can be compared with listings.
+    package let losesImages: Bool
 
     private static let readers = ClusterCommands.all.filter { !$0.changes }.map { $0.entry.words }
     private static let harmless = [
@@ -19,10 +21,16 @@ package struct CommandRisk {
     private static let destructive = [
         "osd lost", "osd purge", "osd destroy", "osd rm", "host rm", "pg mark-unfound-lost", "stretch abandon",
     ]
+    private static let removals = [
+        "rbd rm", "rbd resize", "rbd snap rm", "rbd snap purge", "rbd snap rollback", "rbd trash mv", "rbd trash rm",
+        "rbd trash purge", "rbd task add remove", "rbd task add trash remove", "rbd group rm", "rbd group snap rm",
+        "rbd group snap rollback", "pool delete",
+    ]
 
     package init(of words: [String]) {
         let line = words.joined(separator: " "), short = line.hasPrefix("osd pool ") ? String(line.dropFirst(4)) : line
         forfeitsData = Self.destructive.contains(where: line.beginsWithWords)
+        losesImages = Self.removals.contains(where: short.beginsWithWords)
         let isHarmless =
             Self.readers.contains { line.beginsWithWords($0) || "osd \(line)".beginsWithWords($0) }
             || Self.harmless.contains(where: short.beginsWithWords)

@@ -11,7 +11,7 @@ package final class DiskNames {
 
         /// Nil is the status of a command that was killed.
         package init(status: Int32?) {
-            let refusals = [ENOENT, EEXIST, EBUSY, EINVAL, EPERM, EROFS, ENOTEMPTY, EOPNOTSUPP]
+            let refusals = [ENOENT, EEXIST, EBUSY, EINVAL, EPERM, EROFS, ENOTEMPTY, EOPNOTSUPP, ESTALE]
             self = status == 0 ? .done : status.map(refusals.contains) == true ? .refused : .unknown
         }
     }

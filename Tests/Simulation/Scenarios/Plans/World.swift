@@ -24,6 +24,8 @@ package struct World: TextRecord {
     package var socketKibibytes = 1024
     /// The requests that a gateway may have in flight for one pool.
     package var window = ClientLimits.requestsInFlight
+    /// The administrator first asks for the plan of each removal, and an oracle compares it with what happens.
+    package var checksPlans = false
 
     /// Without images: the shards of an erasure-coded pool, whether it is compressed, and whether the OSDs run full.
     package var dataShards = 0
@@ -42,7 +44,7 @@ package struct World: TextRecord {
             .init("disk", \.diskMebibytes), .init("rotation", \.claimsRotation), .init("gateways", \.gateways),
             .init("loops", \.loops),
             .init("waits-for-space", \.waitsForSpace), .init("socket", \.socketKibibytes), .init("window", \.window),
-            .init("k", \.dataShards),
+            .init("plans", \.checksPlans), .init("k", \.dataShards),
             .init("m", \.parityShards), .init("compression", \.compresses), .init("full", \.runsFull),
             .init("without", \.omittedFaults),
         ]

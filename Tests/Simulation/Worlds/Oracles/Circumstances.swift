@@ -16,6 +16,8 @@ final class Circumstances {
     /// A command may have given up acknowledged writes.
     var mayHaveLostData = false
     var hasBlocklistedHost = false
+    /// Schedules may take and remove snapshots, or empty the trash.
+    var (hasSchedules, hasPurgeSchedule) = (false, false)
     /// The plan is over, and no client begins new work.
     var isEnding = false
     /// When a command on images last ran. It is in the future while one does.
