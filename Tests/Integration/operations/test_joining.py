@@ -183,3 +183,19 @@ def test_each_disk_gets_an_osd_and_a_missing_disk_is_not_replaced(hosts, first, 
     third.up()
     third.process.wait_for_output(f"the OSD in {third.path}/osd.3 has ended: its disk is not there")
     assert not (third.path / "osd.3/block").exists()
+
+
+def test_reinstalled_host_takes_its_disk_back(hosts, first, workspace):
+    _, second, third = hosts
+    second.join(first)
+    disk = new_disk(workspace, "disk", "2G").path
+    third.join(first, "--osd-disk", disk)
+    third.wait_until_healthy()
+    third.process.stop()
+    shutil.rmtree(third.path)
+    wait_until("its OSD is down", lambda: first.nacre.json("osd", "stat")["num_up_osds"] == 3)
+    third.join(first, "--osd-disk", disk)
+    third.wait_until_healthy()
+    third.restart()
+    third.wait_until_healthy()
+    assert first.nacre.json("osd", "ls") == [0, 1, 2, 3]

@@ -240,9 +240,11 @@ package struct OSDDisks: Sendable {
     }
 
     /// Names for the directories of new OSDs, preferably with the numbers that these will get.
-    func unusedNames(_ count: Int, in map: OSDMap, preferring ids: [OSDID] = []) throws(CommandError) -> [String] {
+    func unusedNames(_ count: Int, in map: OSDMap, preferring ids: [OSDID] = [], besides planned: [String] = [])
+        throws(CommandError) -> [String]
+    {
         let known = try Membership(in: directory)?.known.stores ?? [:]
-        let taken = Set(try LocalFile.entries(of: directory)).union(disks.keys).union(known.keys)
+        let taken = Set(try LocalFile.entries(of: directory)).union(disks.keys).union(known.keys).union(planned)
         let unused = (0..<Int32(MapLimits.osds)).lazy.map { OSDID($0) }.filter { map.osds[$0] == nil }
         let names = (ids + unused.prefix(count + taken.count)).map(\.description).filter { !taken.contains($0) }
         guard names.count >= count else {

@@ -62,9 +62,14 @@ extension Up {
         if isService, HostUnits.areAvailable { try HostUnits.install() }
     }
 
+    /// Whether this start ends by giving each daemon a service.
+    var setsUpServices: Bool { isSetup && isService && HostUnits.areAvailable }
+
     /// The given disks that hold OSDs unknown to this host, for example after the operating system was reinstalled.
     func usedDisks() throws(CommandError) -> [String] {
-        guard isSetup, isService, HostUnits.areAvailable, token != nil else { return [] }
+        // A start that has joined and then failed is repeated without a token.
+        let isMember = try Membership(in: directory)?.isSingleHost == false
+        guard token != nil || isMember && !setsUpServices else { return [] }
         let known = try OSDDisks(in: directory)
         return disks.filter { path in
             guard let path = LocalFile.resolvedPath(path), SysfsDevice(node: path) != nil else { return false }

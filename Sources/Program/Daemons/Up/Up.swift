@@ -121,6 +121,7 @@ package struct Up: Sendable {
         try await applyLocation(clusterContext)
         try await nameNewDisks(&plan, clusterContext)
         try await encryptNewDisks(&plan, clusterContext)
+        if !setsUpServices { try await adopt(used, into: &plan, clusterContext) }
         try await startOSDs(plan, clusterContext, serving)
         let (server, cluster) = try await startNBD(clusterContext)
         serving(server)
@@ -135,7 +136,7 @@ package struct Up: Sendable {
         // The process ends now, and with it the connection that the tasks below would use.
         if isSetup {
             try finishSetup()
-            return try await importUsedDisks(used, clusterContext)
+            return try await importUsedDisks(setsUpServices ? used : [], clusterContext)
         }
         if let cluster {
             for service in ServiceReport.Service.allCases {
