@@ -13,6 +13,7 @@ pytest.register_assert_rewrite("harness")
 
 from harness.ceph import CephClients, RealCeph, admit  # noqa: E402
 from harness.cluster import Cluster  # noqa: E402
+from harness.commands import delete_pool  # noqa: E402
 from harness.debian import build_package  # noqa: E402
 from harness.hosts import Hosts  # noqa: E402
 from harness.mounts import isolate_mounts  # noqa: E402
@@ -147,7 +148,7 @@ def pool(cluster):
     name = f"pool{next(pool_numbers)}"
     cluster.create_pool(name)
     yield name
-    cluster.nacre("osd", "pool", "delete", name, name, "--yes-i-really-really-mean-it")
+    delete_pool(cluster.nacre, name)
 
 
 @pytest.fixture

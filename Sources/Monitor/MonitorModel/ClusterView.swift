@@ -28,6 +28,8 @@ package struct ClusterView {
     package let quorum: [QuorumMember]
     /// Reads the encoded first map.
     package fileprivate(set) var firstMap: () -> Bytes
+    /// Reads the map of an earlier epoch; nil if it is gone.
+    package fileprivate(set) var storedMap: (Epoch) -> OSDMap?
     /// Lines of the cluster log that are in no epoch yet.
     package let lines: [LogLine]
     /// The reports of gateways.
@@ -59,7 +61,7 @@ package struct ClusterView {
         records: MonitorRecords, unguessable: @escaping (Int) -> Bytes, osdsWithKey: @escaping () -> Set<OSDID>,
         peerLevels: @escaping () -> (osds: [OSDID: FormatLevel], clients: [String: FormatLevel]),
         connectedEntities: @escaping () -> Set<String>, clientsWithKeys: @escaping () -> [AccessQuery.Client],
-        quorum: [QuorumMember], firstMap: @escaping () -> Bytes,
+        quorum: [QuorumMember], firstMap: @escaping () -> Bytes, storedMap: @escaping (Epoch) -> OSDMap?,
         lines: [LogLine], gateways: GatewayTracker, duplicateOSDs: [OSDID: Endpoint], started: [String: String],
         leaderSince: UInt64,
         lockSilence: UInt64, schedules: [PoolID: ScheduleReport], services: ServiceTracker,
@@ -80,6 +82,7 @@ package struct ClusterView {
         self.clientsWithKeys = clientsWithKeys
         self.quorum = quorum
         self.firstMap = firstMap
+        self.storedMap = storedMap
         self.lines = lines
         self.gateways = gateways
         self.duplicateOSDs = duplicateOSDs
@@ -112,5 +115,6 @@ package struct DetachedView: @unchecked Sendable {
         self.view = view
         self.view.unguessable = { _ in preconditionFailure("a query in the background makes a key") }
         self.view.firstMap = { preconditionFailure("a query in the background reads the store") }
+        self.view.storedMap = { _ in preconditionFailure("a query in the background reads the store") }
     }
 }

@@ -42,6 +42,11 @@ package struct MapDraft {
         recordChanges[key] = change
     }
 
+    /// The keys of the records that differ from those of an earlier state of this draft, in order.
+    package func changedRecords(since earlier: MapDraft) -> [Bytes] {
+        recordChanges.keys.filter { records[$0] != earlier.records[$0] }.sorted()
+    }
+
     /// Replaces the record of an OSD that does not go up or down.
     package mutating func set(_ osd: OSDID, _ record: OSDRecord) {
         precondition(map.osds[osd].map { $0.isUp == record.isUp } ?? false, "\(osd) is new, or goes up or down")

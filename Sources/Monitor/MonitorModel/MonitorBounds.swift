@@ -72,6 +72,8 @@ package enum MonitorBounds {
     package static let (dashboardSettings, passwordHash, webhookURL) = (64 << 10, 256, 2048)
     /// The number of lines stored for each channel of the cluster log.
     package static let logLines: UInt64 = 500
+    /// The maximum size of an audited step, and of the report of a job, in bytes.
+    package static let auditInput = 128 << 10
     /// The maximum number of log lines that wait for an epoch. Beyond that, the oldest are dropped.
     package static let waitingLines = 100
     /// The maximum length of a monitor's name, in bytes.

@@ -8,7 +8,7 @@ import Wire
 extension Administration {
     /// Runs a parsed command, and prints its result.
     package func run<Command: ClusterCommand>(
-        _ command: Command, files: CommandFiles = CommandFiles()
+        _ command: Command, files: CommandFiles = CommandFiles(), plan: PlanRequest = PlanRequest()
     ) async throws(CommandError) {
         let entry = Command.entry, program = Invocation.current.program
         var arguments: [String: String]
@@ -17,8 +17,15 @@ extension Administration {
             for: program.rawValue, isOfCeph: program.isOfCeph, isForPeople: output.format == .plain)
         arguments[Caller.argument] = format
         try await PoolDeletion.requireDeletable(entry.wireCommand, arguments, monitor)
-        let reply = try await monitor.send(
+        let reply = try await asking(plan).monitor.send(
             entry.wireCommand.split(separator: " ").map(String.init), arguments, try files.read(Command.inputKind))
+        if plan.isDryRun, reply.errno == 0 {
+            // The output file is for the command's answer, such as a key, so a dry run leaves it alone.
+            return output.show(try Self.read(reply) as Plan, as: XMLNames("plan"), plain: \.text)
+        }
+        guard reply.errno != 0 || command.isAnswered(by: reply.message) else {
+            throw CommandError(errno: EOPNOTSUPP, "the monitors ignore an argument of this command: upgrade them first")
+        }
         // Monitors of earlier releases support only one report format.
         let special =
             format == nil && Command.Reply.self != CephReport.self ? nil : try? CephReport(json: reply.output)

@@ -63,6 +63,13 @@ def test_advice_works_for_rule_that_finds_too_few_osds(nacre):
     advice.wait_for_end()
 
 
+def test_advice_works_for_min_size_one(nacre):
+    nacre("osd", "pool", "set", "rbd", "min_size", 1)
+    advice = Advice(nacre, "POOL_MIN_SIZE_ONE")
+    advice.run("osd pool set", pool=advice.find("pool '(.+)'"))
+    advice.wait_for_end()
+
+
 def test_advice_works_for_single_copy(nacre):
     nacre("osd", "pool", "set", "rbd", "size", 1, "--yes-i-really-mean-it")
     advice = Advice(nacre, "POOL_NO_REDUNDANCY")

@@ -2,6 +2,7 @@
 
 import pytest
 from harness.backups import Target
+from harness.commands import delete_pool
 from harness.erasure import ErasurePool
 from harness.images import Images
 from harness.repairs import wait_until_clean
@@ -44,7 +45,7 @@ def module_images(cluster, request):
     cluster.create_pool(pool)
     with Workspace() as workspace:
         yield Images(cluster, pool, workspace)
-    cluster.nacre("osd", "pool", "delete", pool, pool, "--yes-i-really-really-mean-it")
+    delete_pool(cluster.nacre, pool)
 
 
 @pytest.fixture
@@ -53,7 +54,7 @@ def second_pool(cluster, pool):
     name = f"{pool}-second"
     cluster.create_pool(name)
     yield name
-    cluster.nacre("osd", "pool", "delete", name, name, "--yes-i-really-really-mean-it")
+    delete_pool(cluster.nacre, name)
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ import errno
 import re
 
 import pytest
-from harness.commands import Command
+from harness.commands import Command, delete_pool
 from harness.connections import Connection
 from harness.disks import KIB, MIB, Fio, NBDClient, assert_same, qemu_io, random_bytes, wait_until_open
 from harness.processes import wait_until
@@ -19,7 +19,7 @@ def target_pool(cluster, pool):
     name = f"{pool}-target"
     cluster.create_pool(name, groups=16)
     yield name
-    cluster.nacre("osd", "pool", "delete", name, name, "--yes-i-really-really-mean-it")
+    delete_pool(cluster.nacre, name)
 
 
 @pytest.fixture

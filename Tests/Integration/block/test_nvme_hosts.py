@@ -55,8 +55,8 @@ class Site:
             self.connect(subsystem, **options)
         assert (refusal.value.status, refusal.value.is_final) == (Status.INVALID_HOST, True)
 
-    def delete_pool(self, name):
-        self.nacre("osd", "pool", "delete", name, name, "--yes-i-really-really-mean-it")
+    def delete_pool(self, name, *options):
+        self.nacre("osd", "pool", "delete", name, name, "--yes-i-really-really-mean-it", *options)
 
 
 @pytest.fixture
@@ -130,7 +130,7 @@ def test_disks_follow_their_image(site):
         each.disconnect()
     wait_until_closed(site.rbd, "far/n/moved")
     assert HOST in site.rbd.error("trash", "mv", "far/n/moved", status=errno.EBUSY)
-    site.delete_pool("far")
+    site.delete_pool("far", "--without-check")
     wait_until("the disks are gone", lambda: not site.discovered())
     site.assert_refused(head)
 

@@ -64,3 +64,14 @@ class Command:
 
     def spawn(self, name: str, *arguments: object, **options: Any) -> Process:
         return self.workspace.spawn(name, *self.words, *arguments, env=self.env, **options)
+
+
+def delete_pool(nacre: Command, name: str) -> None:
+    """Deletes the pool of a test. Attachments may be left, but no clients and no dependents in other pools."""
+    words = ("osd", "pool", "delete", name, name, "--yes-i-really-really-mean-it")
+    result = nacre.attempt(*words)
+    if result.returncode != 0:
+        others = ("is in use by", "shows data of", "keeps its data", "part of a migration")
+        is_only_attached = "is attached to" in result.stderr and not any(each in result.stderr for each in others)
+        assert is_only_attached, result.stderr
+        nacre(*words, "--without-check")

@@ -3,7 +3,7 @@
 import time
 from typing import Any
 
-from .commands import Command
+from .commands import Command, delete_pool
 from .disks import KIB
 from .processes import TIMEOUT, wait_until
 
@@ -66,7 +66,7 @@ class ErasurePool(Pool):
         admin("osd", "pool", "application", "enable", name, application)
 
     def delete(self) -> None:
-        self.nacre("osd", "pool", "delete", self.name, self.name, "--yes-i-really-really-mean-it")
+        delete_pool(self.nacre, self.name)
         if self.name in self.nacre.json("osd", "crush", "rule", "ls"):
             self.nacre("osd", "crush", "rule", "rm", self.name)
         self.nacre("osd", "erasure-code-profile", "rm", self.name)

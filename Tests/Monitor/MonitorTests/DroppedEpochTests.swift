@@ -1,4 +1,5 @@
 import ClusterMap
+import Glibc
 import Messenger
 import Monitor
 import Protocol
@@ -38,6 +39,10 @@ import Wire
         try idle(network, until: 900)
         #expect(try network.command("pool create", ["pool": "kept", "pg-num": "1"]).errno == 0)
         try idle(network, until: 2600)
+        for (epoch, errno) in [(256, 0), (600, ENOENT), (768, 0), (901, 0), (2599, 0)] {
+            let reply = try network.command("osd getmap", ["epoch": "\(epoch)"], at: ["a"])
+            #expect(reply.errno == errno && reply.message.contains("epoch \(epoch)"), "\(reply.message)")
+        }
         // Dropped: 257 to 768, and 1025 to 1536.
         #expect(keys("m/gap/", of: "a", network).count == 2)
         #expect(keys("m/increment/", of: "a", network).count == 2599 - 1024)

@@ -14,8 +14,8 @@ extension Images {
         }.compactMap(\.self)
     }
 
-    /// Describes the dependents of the images in this pool and namespace, as lines of text: their clients, and their
-    /// clones and migrations in other pools.
+    /// Describes the dependents of the images in this pool and namespace, as lines of text: their clients and
+    /// attachments, and their clones and migrations in other pools.
     public func usesElsewhere() async throws(RBDError) -> [String] {
         try await listImagesIncludingTrash().concurrentMap { image async throws(RBDError) -> [String] in
             var lines: [String] = []
@@ -27,6 +27,9 @@ extension Images {
             if !watchers.isEmpty {
                 let users = await ImageClients(store).describeWatchers(watchers, ofHeader: image.id, image.name)
                 lines.append("'\(store.displayName(image.name))' is in use by \(users)")
+            } else if let attachment = image.header.liveAttachment {
+                // Its holder may only be switched off.
+                lines.append("'\(store.displayName(image.name))' is attached to '\(attachment.holderLabel)'")
             }
             // Most images have no snapshots, and then no clones.
             guard !image.header.snapshots.isEmpty else { return lines }
@@ -48,10 +51,17 @@ extension Images {
     }
 }
 
+extension ImageHeader {
+    /// An attachment of the image, or of a snapshot that still exists.
+    fileprivate var liveAttachment: ImageAttachment? {
+        attachments.all.first ?? attachments.ofSnapshots.first { attachableSnapshot($0.snapshot) != nil }
+    }
+}
+
 extension Cluster {
     /// Describes the dependents of a pool, as lines of text. Lists the images in other pools that use it as their data
-    /// pool. If there are none and `lookingInside` is set, lists the pool's open images, and their clones and
-    /// migrations in other pools.
+    /// pool. If there are none and `lookingInside` is set, lists the pool's open and attached images, and their
+    /// clones and migrations in other pools.
     public func uses(ofPool name: Name, lookingInside: Bool = true) async throws -> [String] {
         guard let pool = try await pools().first(where: { $0.name == name }) else { return [] }
         var lines: [String] = []

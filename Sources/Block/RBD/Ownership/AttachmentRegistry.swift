@@ -344,7 +344,7 @@ extension ImageAttachments {
 
 extension ImageAttachment {
     /// The holder in messages. An NQN is not shortened, because those of hosts differ at the end.
-    fileprivate var holderLabel: String {
+    var holderLabel: String {
         isNVMe && holder.utf8.allSatisfy { (33...126).contains($0) } ? holder.text : ImageSpec.displayName(holder)
     }
 }

@@ -79,34 +79,76 @@ extension MetadataCore {
     }
 
     /// Evicts the clients that use the key `entity` and have mounted `path` or a directory below it.
-    func evictClients(of entity: String, mounting path: String, then respond: @escaping CommandCompletion) {
+    func evictClients(
+        of entity: String, mounting path: String, plan: PlanRequest?, then respond: @escaping CommandCompletion
+    ) {
         gatherClients { [self] all, error in
             guard error == nil else { return respond(nil, error) }
             let found = all.filter {
                 $0.entity == entity
                     && ($0.metadata["root"] ?? "").split(separator: "/").starts(with: path.split(separator: "/"))
             }
-            runConcurrently(Set(found.map(\.id)).sorted(), limit: 16) { [self] id, evicted in
-                evictClient("\(id)") { _, error in evicted(error?.errno == ENOENT ? 0 : error?.errno ?? 0) }
-            } then: { errno in
-                respond(nil, errno == 0 ? nil : FileError(errno))
+            evictAll(found, for: "fs subvolume evict", plan, then: respond)
+        }
+    }
+
+    /// Answers `fs client evict` with a `PlannedResult`.
+    func evictClient(_ text: String, plan: PlanRequest, then respond: @escaping CommandCompletion) {
+        findClient(text) { [self] result in
+            switch result {
+            case .success(let client): evictAll([client], for: "fs client evict", plan, then: respond)
+            case .failure(let error): respond(nil, error)
             }
+        }
+    }
+
+    /// With a request, the report is a `PlannedResult`.
+    private func evictAll(
+        _ sessions: [ClientSummary], for command: String, _ request: PlanRequest?,
+        then respond: @escaping CommandCompletion
+    ) {
+        let clients = Dictionary(sessions.map { ($0.id, $0) }) { first, _ in first }.values.sorted { $0.id < $1.id }
+        let items = clients.map {
+            Plan.Item("session", id: "\($0.id)", name: Name("client.\($0.id)"), "with the data that it has not written")
+        }
+        let plan = Plan(
+            command, targets: items, losses: items,
+            users: clients.map { "\(Text.short($0.entity)) on \(Text.short($0.metadata["hostname"] ?? $0.address))" },
+            stops: clients.isEmpty ? [] : ["Each of these mounts fails until it is mounted again."])
+        do throws(FileError) {
+            if let answer = try request?.earlyAnswer(for: plan) { return respond(answer, nil) }
+        } catch {
+            return respond(nil, error)
+        }
+        runConcurrently(clients.map(\.id), limit: 16) { [self] id, evicted in
+            evictClient("\(id)") { _, error in evicted(error?.errno == ENOENT ? 0 : error?.errno ?? 0) }
+        } then: { errno in
+            respond(request.map { _ in CephReport(encoding: PlannedResult(plan)) }, errno == 0 ? nil : FileError(errno))
+        }
+    }
+
+    /// Asks other ranks only for a client that has no session here.
+    private func findClient(_ text: String, then done: @escaping (Result<ClientSummary, FileError>) -> Void) {
+        let id = UInt64(text.trimmingPrefix("client.").trimmingPrefix("id="))
+        if let own = clientSummaries.first(where: { $0.id == id }) { return done(.success(own)) }
+        gatherClients { all, error in
+            let missing = FileError(ENOENT, "there is no client '\(Text.short(text))': see `fs client ls`")
+            done(all.first { $0.id == id }.map { .success($0) } ?? .failure(error ?? missing))
         }
     }
 
     /// Evicts a client through one rank, which blocklists it. The other ranks see the blocklist entry, and end their
     /// own sessions with that client.
     func evictClient(_ text: String, then respond: @escaping CommandCompletion) {
-        let id = UInt64(text.trimmingPrefix("client.").trimmingPrefix("id="))
-        if let session = id.flatMap({ sessions[$0] }) {
-            return evict(session, "an administrator has asked for that") { respond(nil, nil) }
-        }
-        gatherClients { [self] all, error in
-            guard let found = all.first(where: { $0.id == id }) else {
-                return respond(
-                    nil, error ?? FileError(ENOENT, "there is no client '\(Text.short(text))': see `fs client ls`"))
+        findClient(text) { [self] result in
+            switch result {
+            case .failure(let error): respond(nil, error)
+            case .success(let found):
+                guard let session = sessions[found.id] else {
+                    return call(rank: found.rank, "fs client evict", ["id": text]) { respond(nil, $0.error) }
+                }
+                evict(session, "an administrator has asked for that") { respond(nil, nil) }
             }
-            call(rank: found.rank, "fs client evict", ["id": text]) { respond(nil, $0.error) }
         }
     }
 }

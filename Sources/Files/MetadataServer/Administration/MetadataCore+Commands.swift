@@ -19,14 +19,22 @@ struct CommandState {
     var check: ConsistencyCheck?
 }
 
+extension MetadataBeacon.Command {
+    /// The words without `PlanRequest.word`. The request is nil if they lack it.
+    fileprivate var unwrapped: (words: String, plan: PlanRequest?) {
+        let rest = String(words.trimmingPrefix(PlanRequest.word + " "))
+        return (rest, rest == words ? nil : PlanRequest(arguments))
+    }
+}
+
 extension MetadataCore {
     package func execute(_ command: MetadataBeacon.Command) {
         guard !commands.running.contains(command.id), !commands.recent.contains(command.id) else { return }
         commands.running.insert(command.id)
         commands.recent = commands.recent.suffix(255) + [command.id]
         // Client commands run during a takeover, so that an administrator can evict a client that delays it.
-        let isUrgent =
-            state == .reconnect && (command.words.hasPrefix("fs client ") || command.words == RankCall.clients.rawValue)
+        let words = command.unwrapped.words
+        let isUrgent = state == .reconnect && (words.hasPrefix("fs client ") || words == RankCall.clients.rawValue)
         if state == .active || isUrgent { dispatch(command) } else { commands.deferred.append(command) }
     }
 
@@ -36,16 +44,18 @@ extension MetadataCore {
     }
 
     private func dispatch(_ command: MetadataBeacon.Command) {
-        let (prefix, arguments) = (command.words, command.arguments)
+        let (prefix, plan) = command.unwrapped, arguments = command.arguments
         let respond: CommandCompletion = { [self] in finishCommand(command.id, $0, $1) }
         switch (prefix, RankCall(rawValue: prefix)) {
         case ("fs check", _): executeCheck(command.id, ConsistencyCheck.Options(arguments))
         case ("fs client ls", _): listClients(then: respond)
-        case ("fs client evict", _): evictClient(arguments["id"] ?? "", then: respond)
+        case ("fs client evict", _):
+            guard let plan else { return evictClient(arguments["id"] ?? "", then: respond) }
+            evictClient(arguments["id"] ?? "", plan: plan, then: respond)
         case ("fs subvolume evict", _):
             execute("fs subvolume getpath", arguments) { [self] path, error in
                 guard error == nil, let path else { return respond(nil, error) }
-                evictClients(of: "client.\(arguments["auth_id"] ?? "")", mounting: path.text, then: respond)
+                evictClients(of: "client.\(arguments["auth_id"] ?? "")", mounting: path.text, plan: plan, then: respond)
             }
         case (_, .clients): respond(CephReport(encoding: clientSummaries), nil)
         case (_, .subvolumes): summarizeSubvolumes(arguments, then: respond)
@@ -56,7 +66,7 @@ extension MetadataCore {
             }
             transfer.execute(stage, assignment, then: respond)
         default:
-            execute(prefix, arguments) { report, error in
+            execute(prefix, arguments, isPlanned: plan != nil) { report, error in
                 let isForced = error?.errno == ENOENT && prefix.hasSuffix(" rm") && arguments["force"] != nil
                 respond(report, isForced ? nil : error)
             }
@@ -76,13 +86,13 @@ extension MetadataCore {
 
     /// Executes a subvolume command. `source` is the record of a clone's source, if another rank owns it.
     private func execute(
-        _ prefix: String, _ arguments: [String: String], source: Subvolume? = nil,
+        _ prefix: String, _ arguments: [String: String], source: Subvolume? = nil, isPlanned: Bool = false,
         then respond: @escaping CommandCompletion
     ) {
         var outcome = SubvolumeCommand.Outcome.done(nil)
         perform { [self] operation in
             outcome = try SubvolumeCommand(core: self, arguments: arguments, operation: operation, source: source)
-                .execute(prefix)
+                .execute(prefix, isPlanned: isPlanned)
         } then: { [self] error in
             guard error == nil else { return respond(nil, error) }
             if SubvolumeCommand.commandsThatChangeGroupLimits.contains(prefix) { tree.updateGroupLimits() }
@@ -97,7 +107,8 @@ extension MetadataCore {
                     }
                 }
             case .remote(let assignment):
-                balancer.forward(prefix, arguments, to: assignment) { [self] result in
+                let words = isPlanned ? "\(PlanRequest.word) \(prefix)" : prefix
+                balancer.forward(words, arguments, to: assignment) { [self] result in
                     guard SubvolumeCommand.commandsThatChangeSummaries.contains(prefix) else {
                         return respond(result.report, result.error)
                     }

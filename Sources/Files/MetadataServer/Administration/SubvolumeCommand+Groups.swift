@@ -34,11 +34,16 @@ extension SubvolumeCommand {
         return names.filter { $0 != Self.defaultGroup }.sorted()
     }
 
-    func removeGroup() throws {
+    func removableGroup() throws -> (name: Name, number: InodeNumber, parent: InodeNumber) {
         let name = try nameArgument("group_name"), (number, parent) = try group(name)
         guard try tree.isEmpty(number), members(of: name).isEmpty else {
             throw FileError(ENOTEMPTY, "subvolume group '\(name)' is not empty: remove its subvolumes first")
         }
+        return (name, number, parent)
+    }
+
+    func removeGroup() throws {
+        let (name, number, parent) = try removableGroup()
         try core.capabilities.require(.entries(of: parent), .links(of: number), for: operation)
         try tree.setQuota(ofGroup: name, to: nil)
         core.balancer.pollAllRanksSoon()

@@ -6,7 +6,7 @@ import Wire
 
 /// Snapshots, clones, and custom metadata.
 extension SubvolumeCommand {
-    private func snapshotIndex(in subvolume: Subvolume) throws -> Int {
+    func snapshotIndex(in subvolume: Subvolume) throws -> Int {
         let name = try nameArgument("snap_name")
         guard let index = subvolume.snapshots.firstIndex(where: { $0.name == name }) else {
             throw SnapshotManager.missingSnapshotError(name)
@@ -106,22 +106,38 @@ extension SubvolumeCommand {
         return CephReport(["status": status.with(["failure": reason]), "failure": reason] as JSONFields)
     }
 
-    func cancelClone() throws {
+    func unfinishedClone() throws -> Subvolume {
         let clone = try subvolume("clone_name")
         guard clone.state == .cloning else { throw FileError(EINVAL, "clone '\(clone.name)' is not being copied") }
-        try tree.update(subvolume: clone.id) { ($0.state, $0.failure) = (.failed, EINTR) }
+        return clone
+    }
+
+    func cancelClone() throws {
+        try tree.update(subvolume: try unfinishedClone().id) { ($0.state, $0.failure) = (.failed, EINTR) }
+    }
+
+    /// The subvolume of a command on metadata, and where it keeps these values.
+    func metadata(for command: Substring) throws -> (Subvolume, WritableKeyPath<Subvolume, [String: String]>) {
+        guard command.contains("snapshot") else { return (try subvolume(), \.values) }
+        let subvolume = try ownerOfSnapshot()
+        return (subvolume, \.snapshots[try snapshotIndex(in: subvolume)].values)
+    }
+
+    private var key: String { (arguments["key_name"] ?? "").lowercased() }
+
+    func existingKey(in values: [String: String]) throws -> String {
+        guard values[key] != nil else { throw FileError(ENOENT, "key '\(Text.short(key))' does not exist") }
+        return key
     }
 
     /// `metadata set`, `get`, `ls` and `rm`, of a subvolume or of a snapshot. As in Ceph, keys are in lower case.
     func executeMetadata(_ command: Substring) throws -> CephReport? {
-        var subvolume = try command.contains("snapshot") ? ownerOfSnapshot() : subvolume()
-        let path: WritableKeyPath<Subvolume, [String: String]> =
-            command.contains("snapshot") ? \.snapshots[try snapshotIndex(in: subvolume)].values : \.values
+        let (owner, path) = try metadata(for: command)
+        var subvolume = owner
         if command.hasSuffix(" ls") {
             return CephReport(
                 JSONFields(subvolume[keyPath: path].sorted { $0.key < $1.key }.map { ($0.key, $0.value) }))
         }
-        let key = (arguments["key_name"] ?? "").lowercased()
         if command.hasSuffix(" set") {
             subvolume[keyPath: path][key] = arguments["value"] ?? ""
             guard subvolume.json().count <= FileLimits.subvolumeRecord else {
@@ -131,9 +147,7 @@ extension SubvolumeCommand {
                 )
             }
         } else {
-            guard let value = subvolume[keyPath: path].removeValue(forKey: key) else {
-                throw FileError(ENOENT, "key '\(Text.short(key))' does not exist")
-            }
+            let value = subvolume[keyPath: path].removeValue(forKey: try existingKey(in: owner[keyPath: path])) ?? ""
             if command.hasSuffix(" get") { return Self.textReport(value) }
         }
         try tree.put(subvolume)

@@ -32,7 +32,7 @@ struct SubvolumeCommand {
 
     var tree: FileTree { core.tree }
 
-    func execute(_ command: String) throws -> Outcome {
+    func execute(_ command: String, isPlanned: Bool) throws -> Outcome {
         if let pool = arguments["pool_layout"], !pool.isEmpty, pool != dataPool.text {
             throw FileError(EINVAL, "'\(Text.short(pool))' is not the data pool of the file system: give \(dataPool)")
         }
@@ -51,6 +51,7 @@ struct SubvolumeCommand {
             return try recreate(at: assignment.rank, namespace: assignment.namespace)
         }
         if let assignment, source == nil { return .remote(assignment) }
+        if isPlanned { return .done(try executePlanned(command) { try executeLocally(command) }) }
         switch command {
         case "fs subvolume create": return try create()
         case Self.cloneCommand: return try clone(to: assignment?.rank ?? 0)
@@ -328,6 +329,12 @@ struct SubvolumeCommand {
     }
 
     private func resize() throws -> CephReport {
+        let (subvolume, size, used) = try checkedResize()
+        try setQuota(of: subvolume, to: size)
+        return Self.resizeReport(used, quota: size)
+    }
+
+    func checkedResize() throws -> (subvolume: Subvolume, size: UInt64, used: UInt64) {
         let (subvolume, size) = (try requireCompleteSubvolume(), try sizeArgument("new_size") ?? 0),
             used = try tree.usage(of: subvolume.id).bytes
         guard arguments["no_shrink"] == nil || size == 0 || size >= used else {
@@ -337,8 +344,7 @@ struct SubvolumeCommand {
                 "the quota would be lesser than the \(used) bytes that subvolume '\(subvolume.name)' uses: give at least that size"
             )
         }
-        try setQuota(of: subvolume, to: size)
-        return Self.resizeReport(used, quota: size)
+        return (subvolume, size, used)
     }
 
     /// The reply to a resize. As in Ceph, the quota field is always a number here, even if no quota is set.
@@ -377,12 +383,17 @@ struct SubvolumeCommand {
         return CephReport(common.with(fields).with(JSONFields(usage)))
     }
 
-    private func remove() throws {
-        var subvolume = try subvolume()
+    func removableSubvolume() throws -> Subvolume {
+        let subvolume = try subvolume()
         guard tree.snapshotNames(of: subvolume).isEmpty || arguments["retain_snapshots"] != nil else {
             throw FileError(
                 ENOTEMPTY, "subvolume '\(subvolume.name)' has snapshots: add --retain-snapshots, or remove them")
         }
+        return subvolume
+    }
+
+    private func remove() throws {
+        var subvolume = try removableSubvolume()
         guard subvolume.state != .retained else { return }
         let root = try tree.existingInode(subvolume.root)
         if core.environment.level.supports(.restoredSubvolumes) {

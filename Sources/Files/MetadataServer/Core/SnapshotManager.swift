@@ -65,13 +65,18 @@ final class SnapshotManager: ServerComponent {
         return snapshot
     }
 
-    func removeSnapshot(_ name: Name, of subvolume: Subvolume, by operation: Operation) throws {
+    func removableSnapshot(_ name: Name, of subvolume: Subvolume) throws -> Subvolume.Snapshot {
         guard let snapshot = subvolume.snapshots.first(where: { $0.name == name }) else {
             throw Self.missingSnapshotError(name)
         }
         guard tree.pendingClones(of: snapshot, in: subvolume).isEmpty else {
             throw FileError(EAGAIN, "snapshot '\(name)' has pending clones")
         }
+        return snapshot
+    }
+
+    func removeSnapshot(_ name: Name, of subvolume: Subvolume, by operation: Operation) throws {
+        let snapshot = try removableSnapshot(name, of: subvolume)
         var changed = subvolume
         // Clients ignore a snap realm update unless its sequence is higher.
         changed.sequence = try allocateSnapID(for: operation, in: subvolume)

@@ -18,7 +18,7 @@ struct CommandRights {
         let command = CommandTable.fullCommand(request.words)
         if command == NVMeRequest.keys, records.mayServeNVMe(authenticatedPeer.entity) { return nil }
         var rights: MonitorRights = .read
-        if case .change = function, !request.isReport { rights.insert(.write) }
+        if case .change = function, !request.isReport, command != AuditedStep.command { rights.insert(.write) }
         // These commands show or set secrets. Keys give access to everything, including encrypted disks.
         if ["auth ", "config-key ", "disk key ", "nvme key ", "dashboard ", "webhook "].contains(
             where: command.hasPrefix)

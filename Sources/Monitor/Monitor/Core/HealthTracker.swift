@@ -125,16 +125,4 @@ extension MonitorCore {
         if health.hasOverdueLines(now: now) { submitChange(.lines) }
         if usage.recordSample(view), map.supports(.usageHistory) { submitChange(.usage) }
     }
-
-    /// Writes a command to the audit log.
-    func audit(_ request: CommandRequest, by id: SessionID, _ reply: CommandReply, _ draft: inout MapDraft) {
-        // That command has written its line. The daemon's log keeps it when the channel has dropped it.
-        if request.words == AuditEntry.words { return process.logNotice(reply.message) }
-        guard !request.isReport, let command = AuditedCommand(request), let peer = sessions[id]?.peer else {
-            return
-        }
-        var line = makeLogLine(command.text(by: peer, reply), .info)
-        line.pool = command.pool(in: draft.map)
-        draft.log(line, in: .audit)
-    }
 }

@@ -185,8 +185,10 @@ package final class MapLog {
         return Epoch(try reader.readU32())
     }
 
-    /// The newest map, computed from the newest full map and the increments after it, each verified by its checksum.
-    package func newestMap() throws(MapLogError) -> OSDMap {
+    package func newestMap() throws(MapLogError) -> OSDMap { try rebuildMap(at: last) }
+
+    /// Computes a map from the full map before it and the increments in between, each verified by its checksum.
+    func rebuildMap(at last: Epoch) throws(MapLogError) -> OSDMap {
         var epoch = last.rawValue - last.rawValue % Self.fullMapInterval
         if epoch == 0 { epoch = 1 }
         var map = try decodeMap(fullMap(Epoch(epoch)), epoch: Epoch(epoch))

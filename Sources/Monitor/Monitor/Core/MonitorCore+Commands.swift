@@ -3,8 +3,11 @@ import Wire
 
 extension MonitorCore {
     /// Answers a command, or queues the change that it requests.
-    func execute(_ request: CommandRequest, from session: SessionID) {
-        let reply: CommandReply
+    func execute(_ received: CommandRequest, from session: SessionID) {
+        let request: CommandRequest, reply: CommandReply
+        do throws(CommandFailure) { request = try CommandTable.unwrap(received) } catch {
+            return process.send(.commandReply(CommandTable.reply(received, error)), to: session)
+        }
         // Every client that may connect may read its own settings.
         if request.words == Self.followConfigCommand { return subscribeToSettings(request, from: session) }
         if request.words == ExitNotice.words {
@@ -15,7 +18,8 @@ extension MonitorCore {
             CommandRights(map: map, records: records).denial(to: request, by: $0.peer)
         }) {
             reply = CommandReply(number: request.number, errno: refusal.errno, message: Text.truncated(refusal.message))
-        } else if CommandTable.needsCounts(request.words), view.awaitsCounts {
+        } else if CommandTable.needsCounts(request.words) || PlanRequest(request.arguments).isDryRun, view.awaitsCounts
+        {
             return awaitingCounts.append((request, session))
         } else if request.words == ServiceReport.words {
             reply = recordServiceReport(request)

@@ -13,6 +13,15 @@ struct MetadataRelay {
         var session: SessionID
         /// The time at which the request is answered even if nothing has happened.
         var deadline: UInt64
+        /// The sender of a command. The monitors do their part even if it is gone by then.
+        var sender: (key: SessionTable.CommandKey, peer: MonitorPeer)?
+        /// Whether the server is asked for the command's plan.
+        var isPlanned = false
+
+        func command(id: UInt64) -> MetadataBeacon.Command {
+            let words = (isPlanned ? PlanRequest.word + " " : "") + request.relayedCommand
+            return MetadataBeacon.Command(id: id, words: words, arguments: request.arguments)
+        }
     }
 
     /// In milliseconds.
@@ -60,8 +69,7 @@ extension MonitorCore {
             where each.request.fileSystem == fileSystem.name && each.request.rank == rank
                 && !beacon.running.contains(id)
             {
-                let words = each.request.relayedCommand
-                reply.commands.append(MetadataBeacon.Command(id: id, words: words, arguments: each.request.arguments))
+                reply.commands.append(each.command(id: id))
             }
         }
         guard always || !reply.commands.isEmpty || (reply.fileSystem?.epoch ?? 0) != beacon?.knownEpoch else { return }
@@ -149,8 +157,14 @@ extension MonitorCore {
     /// Passes a command to a server of its file system. The sender gets its reply once the server has returned the
     /// result.
     func relay(_ request: CommandRequest, from session: SessionID) {
-        let waiting = MetadataRelay.Request(
+        var waiting = MetadataRelay.Request(
             request: request, session: session, deadline: process.nowMilliseconds + MetadataRelay.commandTimeout)
+        if let key = sessions.key(of: request.number, from: session), let peer = sessions[session]?.peer {
+            waiting.sender = (key, peer)
+        }
+        waiting.isPlanned =
+            CommandTable.isPlannedByServer(request.words)
+            && (map.supports(.plans) || !PlanRequest(request.arguments).isEmpty)
         guard let fileSystem = metadataRelay.fileSystems.first(where: { $0.name == request.fileSystem }) else {
             return respond(waiting, errno: ENOENT, FileSystemCommands.missing(request.fileSystem).message)
         }
@@ -168,12 +182,14 @@ extension MonitorCore {
 
     private func finishCommand(_ result: MetadataBeacon.CommandResult) {
         guard var waiting = metadataRelay.commands.removeValue(forKey: result.id) else { return }
-        guard result.errno == 0, FileSystemCommands.preparedCommands.contains(waiting.request.words) else {
+        guard result.errno == 0, let (key, peer) = waiting.sender,
+            waiting.isPlanned || FileSystemCommands.preparedCommands.contains(waiting.request.words)
+        else {
             return respond(waiting, errno: result.errno, result.message, output: result.report?.json() ?? .empty)
         }
-        // The server has done its part, and the monitors keep the keys.
+        // The server has done its part, and the monitors keep the keys and the audit log.
         waiting.request.input = Bytes(result.report?.json ?? "")
-        submitChange(waiting.request, from: waiting.session)
+        submitChange(.command(waiting.request, waiting.session, key, peer))
     }
 
     private func respond(_ waiting: MetadataRelay.Request, errno: Int32, _ message: String, output: Bytes = .empty) {

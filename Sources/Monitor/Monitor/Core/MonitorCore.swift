@@ -122,7 +122,8 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         case survivingRoom
         /// A call of the webhook has ended.
         case webhook(WebhookRecord)
-        case command(CommandRequest, SessionID, SessionTable.CommandKey)
+        /// The sender is kept for the audit log, because its session may end first.
+        case command(CommandRequest, SessionID, SessionTable.CommandKey, MonitorPeer)
     }
 
     /// An epoch that is being stored.
@@ -373,21 +374,23 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
     /// Queues a command that may change the map. If the same command is waiting already, the reply goes to the session
     /// that sent it last.
     func submitChange(_ request: CommandRequest, from session: SessionID) {
-        guard let key = sessions.key(of: request.number, from: session) else { return }
+        guard let key = sessions.key(of: request.number, from: session), let peer = sessions[session]?.peer else {
+            return
+        }
         for (index, change) in waiting.enumerated() {
-            guard case .command(_, _, key) = change else { continue }
-            waiting[index] = .command(request, session, key)
+            guard case .command(_, _, key, _) = change else { continue }
+            waiting[index] = .command(request, session, key, peer)
             return
         }
         let input = waiting.reduce(request.input.count) { sum, change in
-            if case .command(let other, _, _) = change { sum + other.input.count } else { sum }
+            if case .command(let other, _, _, _) = change { sum + other.input.count } else { sum }
         }
         guard waiting.count < MonitorBounds.waitingChanges, input <= MonitorBounds.waitingInput else {
             let message = "the monitor has \(waiting.count) changes to store: try again"
             let reply = CommandReply(number: request.number, errno: EAGAIN, message: message)
             return process.send(.commandReply(reply), to: session)
         }
-        submitChange(.command(request, session, key))
+        submitChange(.command(request, session, key, peer))
     }
 
     private func proposeQueuedChanges() {
@@ -434,7 +437,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
 
     private func refuse(_ change: Change, _ fault: WireError) {
         process.logNotice("a change is refused, because it would make the map unreadable: \(fault)")
-        guard case .command(let request, let session, let key) = change else { return }
+        guard case .command(let request, let session, let key, _) = change else { return }
         let message = "the cluster map would be too large: \(fault)"
         let reply = CommandReply(number: request.number, errno: ENOSPC, message: message)
         send(Reply(reply: reply, session: session, key: key))
@@ -550,13 +553,16 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         case .trimmed(let pool, let snaps):
             prepareTrimmedSnaps(pool, snaps, &draft)
             return true
-        case .command(let request, let session, let key):
+        case .command(let request, let session, let key, let peer):
             // The reply may have been cached while this resent request was queued.
-            let known = sessions.cachedReply(to: key), before = draft.changes
-            guard let reply = known ?? CommandTable.change(request, &draft, context: view) else { return false }
-            if draft.changes != before { audit(request, by: session, reply, &draft) }
+            let known = sessions.cachedReply(to: key).map { CommandOutcome($0) }, before = draft.changes
+            guard let outcome = known ?? CommandTable.change(request, &draft, context: view) else { return false }
+            let audit = AuditedCommand(request, by: peer, at: identity.name, seconds: process.wallSeconds)
+            if known == nil, let line = audit.log(outcome, hasChanged: draft.changes != before, in: &draft) {
+                process.logNotice(line)
+            }
             let isUnreported = !Self.isPeriodicRequest(request) || draft.changes != before
-            replies.append(Reply(reply: reply, session: session, key: key, isRemembered: isUnreported))
+            replies.append(Reply(reply: outcome.reply, session: session, key: key, isRemembered: isUnreported))
             return true
         }
     }
@@ -627,7 +633,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             },
             peerLevels: { [sessions] in sessions.levels }, connectedEntities: { [sessions] in sessions.entities },
             clientsWithKeys: { [sessions] in sessions.clientsWithKeys },
-            quorum: process.monitors, firstMap: process.firstMap,
+            quorum: process.monitors, firstMap: process.firstMap, storedMap: process.storedMap,
             lines: health.lines, gateways: gateways,
             duplicateOSDs: duplicateOSDs.endpoints(now: process.nowMilliseconds),
             started: [DaemonOption.downOutInterval.name: "\(times.downOut / 1000)"], leaderSince: leaderSince,

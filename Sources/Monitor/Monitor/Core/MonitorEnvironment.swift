@@ -26,11 +26,14 @@ package struct MonitorPeer: Hashable, Sendable {
     package var authenticatedPeer: AuthenticatedPeer?
     /// The newest format level that the peer can read.
     package var level: FormatLevel
+    /// The IP address that its connection comes from; nil if a monitor of an earlier release has forwarded it.
+    package var host: String?
 
     package init(
         role: Role, name: String, incarnation: UInt64, authenticatedPeer: AuthenticatedPeer? = nil,
-        level: FormatLevel = .newest
+        level: FormatLevel = .newest, host: String? = nil
     ) {
+        self.host = host
         self.level = level
         self.authenticatedPeer = authenticatedPeer
         self.role = role
@@ -80,6 +83,9 @@ package protocol MonitorEnvironment: AnyObject {
     /// The encoded first map of the cluster.
     func firstMap() -> Bytes
 
+    /// The map of an earlier epoch; nil if it is dropped, or cannot be read.
+    func storedMap(_ epoch: Epoch) -> OSDMap?
+
     /// A trusted peer knows an epoch that the map log lacks. The monitor serves no client until it has learned that
     /// epoch.
     func recordMissingEpoch(_ epoch: Epoch, knownBy peer: String)
@@ -111,6 +117,7 @@ extension MonitorEnvironment {
     package var monitors: [QuorumMember] { [] }
     package func isKnown(_ epoch: Epoch, by monitor: MonitorRecord) -> Bool { true }
 
+    package func storedMap(_ epoch: Epoch) -> OSDMap? { nil }
     package func checksum(ofDropped epoch: Epoch) -> UInt32? { nil }
     package func increment(_ epoch: Epoch) -> Bytes? { increments(after: epoch.previous).first }
 }

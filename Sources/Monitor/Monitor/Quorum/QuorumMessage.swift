@@ -109,26 +109,29 @@ extension ClientEvent {
         case 5: self = .closed
         case 6: self = .opened(try MonitorPeer(withLevelFrom: &reader))
         case 7: self = .resumed(try MonitorPeer(withLevelFrom: &reader))
+        case 8: self = .opened(try MonitorPeer(withHostFrom: &reader))
+        case 9: self = .resumed(try MonitorPeer(withHostFrom: &reader))
         case let kind: throw WireError("unknown session event of kind \(kind)")
         }
     }
 
-    /// Before level 2, the message does not contain the peer's level.
+    /// Before level 2, the message does not contain the peer's level, and before level 12 not its host.
     fileprivate func encode(into writer: inout ByteWriter, for level: FormatLevel) {
         let hasLevel = level.supports(.levelsInQuorum)
-        switch self {
-        case .opened(let peer):
-            writer.writeU8(hasLevel ? 6 : 1)
+        func write(_ peer: MonitorPeer, as kinds: (plain: UInt8, withLevel: UInt8, withHost: UInt8)) {
+            let host = level.supports(.auditedSteps) ? peer.host : nil
+            writer.writeU8(host != nil ? kinds.withHost : hasLevel ? kinds.withLevel : kinds.plain)
             peer.encode(into: &writer)
             if hasLevel { writer.writeU8(peer.level.rawValue) }
+            if let host { writer.writeString(host) }
+        }
+        switch self {
+        case .opened(let peer): write(peer, as: (1, 6, 8))
         case .message(let message):
             writer.writeU8(2)
             message.encode(into: &writer)
         case .interrupted: writer.writeU8(3)
-        case .resumed(let peer):
-            writer.writeU8(hasLevel ? 7 : 4)
-            peer.encode(into: &writer)
-            if hasLevel { writer.writeU8(peer.level.rawValue) }
+        case .resumed(let peer): write(peer, as: (4, 7, 9))
         case .closed: writer.writeU8(5)
         }
     }
@@ -152,6 +155,11 @@ extension MonitorPeer {
     fileprivate init(withLevelFrom reader: inout ByteReader) throws(WireError) {
         try self.init(from: &reader)
         level = FormatLevel(rawValue: try reader.readU8())
+    }
+
+    fileprivate init(withHostFrom reader: inout ByteReader) throws(WireError) {
+        try self.init(withLevelFrom: &reader)
+        host = try reader.readString(atMost: MonitorLimits.word)
     }
 
     fileprivate func encode(into writer: inout ByteWriter) {

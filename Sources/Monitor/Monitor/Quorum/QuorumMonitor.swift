@@ -473,6 +473,14 @@ extension QuorumMonitor: MonitorEnvironment {
 
     package func firstMap() -> Bytes { readOrStop(.empty) { () throws(MapLogError) in try log.fullMap(Epoch(1)) } }
 
+    /// The monitor does not need old maps, so a failure does not stop it.
+    package func storedMap(_ epoch: Epoch) -> OSDMap? {
+        do throws(MapLogError) { return try log.map(at: epoch) } catch {
+            process.logNotice("\(error)")
+            return nil
+        }
+    }
+
     private func readOrStop<Value>(_ nothing: Value, _ body: () throws(MapLogError) -> Value) -> Value {
         do throws(MapLogError) { return try body() } catch {
             process.stop(because: "\(error)")

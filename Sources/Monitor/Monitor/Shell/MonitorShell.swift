@@ -277,7 +277,10 @@ extension MonitorShell: MessengerHandler {
         // The messenger listens shortly before the monitor exists. Peers that connect in between will connect again.
         guard let monitor else { messenger?.close(session); return }
         if let address = dialed[session] { authenticator?.recordReply(at: address, isRefusal: false) }
-        monitor.opened(session, peer: MonitorPeer(peer), resumed: resumed)
+        var known = MonitorPeer(peer)
+        // A unix socket has no address.
+        if Endpoint(peer.address) == nil { known.host = monitor.identity.endpoint.host }
+        monitor.opened(session, peer: known, resumed: resumed)
     }
 
     func interrupted(_ session: SessionID, why: Interruption) {
@@ -309,6 +312,6 @@ extension MonitorPeer {
         self.init(
             role: role, name: peer.entity.description, incarnation: peer.incarnation,
             authenticatedPeer: peer.authenticatedPeer,
-            level: peer.level)
+            level: peer.level, host: Endpoint(peer.address, defaultPort: 0)?.host ?? peer.address)
     }
 }

@@ -63,6 +63,34 @@ package struct PoolReference: CommandArguments {
     }
 }
 
+/// The epoch of a map.
+struct EpochArgument: ParsableArguments, CommandArguments {
+    @Argument(help: "An earlier epoch. Default: the newest.") var epoch: NumberArgument<UInt32>?
+
+    /// As in Ceph, 0 stands for the newest.
+    func map(_ view: ClusterView) throws(CommandFailure) -> OSDMap {
+        let newest = view.map.epoch
+        guard let number = try epoch?.value(in: 0...UInt32.max), number != 0, Epoch(number) != newest else {
+            return view.map
+        }
+        guard Epoch(number) < newest else {
+            throw CommandFailure(ENOENT, "there is no epoch \(number): the newest is \(newest)")
+        }
+        guard let map = view.storedMap(Epoch(number)) else {
+            throw CommandFailure(
+                ENOENT,
+                "epoch \(number) is gone, because monitors drop old epochs that move no data: give one that has "
+                    + "changed the placement, or one of the last \(MonitorBounds.newestEpochsKept)")
+        }
+        return map
+    }
+
+    /// Whether a reply's message ends with this epoch.
+    func isNamed(in message: String) -> Bool {
+        epoch.map { $0.text == "0" || message.split(separator: " ").last == $0.text[...] } ?? true
+    }
+}
+
 // MARK: OSDs
 
 /// The OSDs that a command is about.

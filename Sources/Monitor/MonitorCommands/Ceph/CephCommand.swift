@@ -49,7 +49,7 @@ package struct CephCommand {
         words = prefix.split(separator: " ").map(String.init)
         guard let (signature, rest) = CephSignature.find(words) else {
             // These commands are unknown to Ceph, or share their words with a Ceph command but take other arguments.
-            guard ClusterCommands.others[CommandTable.fullCommand(words)] == nil else {
+            guard ClusterCommands.others[CommandTable.fullCommand(words)] == nil, words.first != PlanRequest.word else {
                 throw CephCommandError(description: "'\(Text.short(prefix))' is only for Nacre's programs: use `nacre`")
             }
             // The leader may run a newer release that knows the command.

@@ -148,6 +148,7 @@ enum AuthCommands {
     struct SetCapabilities: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry("auth caps", "Replace all capabilities of an entity.")
         @OptionGroup var entity: EntityWithCapabilities
+        @OptionGroup var voters: VoterKeyGuard
 
         func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
             let name = try EntityName(typed: entity.entity)
@@ -162,6 +163,7 @@ enum AuthCommands {
             let before = draft.records
             draft.set(entry)
             try draft.records.requireRemainingAdministrator(before)
+            try voters.check(draft, after: before, view)
             return "updated caps for \(name)"
         }
     }
@@ -204,6 +206,7 @@ enum AuthCommands {
             "auth rm", "Remove an entity with its key. Clients that are connected may continue for up to two hours.",
             aliases: ["del"])
         @Argument(help: "Such as client.vms.") var entity: String
+        @OptionGroup var voters: VoterKeyGuard
 
         func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
             let name = try EntityName(typed: entity)
@@ -211,12 +214,14 @@ enum AuthCommands {
             let before = draft.records
             draft.remove(name)
             try draft.records.requireRemainingAdministrator(before)
+            try voters.check(draft, after: before, view)
             return "updated"
         }
     }
 
     struct Import: ClusterCommand, ChangeHandler {
         static let entry = CommandEntry("auth import", "Import all entities of a keyring.")
+        @OptionGroup var voters: VoterKeyGuard
         var input = CommandInput()
         static var inputKind: String? { "a keyring" }
 
@@ -238,7 +243,26 @@ enum AuthCommands {
                 if draft.records.entity(entry.name) == nil { try draft.createEntity(entry) } else { draft.set(entry) }
             }
             try draft.records.requireRemainingAdministrator(before)
+            try voters.check(draft, after: before, view)
             return "imported keyring"
+        }
+    }
+}
+
+/// Keeps a command from locking out a voting monitor. Without a quorum, no command could undo that.
+struct VoterKeyGuard: ParsableArguments, CommandArguments {
+    @Flag(help: "Also if that locks out a voting monitor.") var yesIReallyMeanIt = false
+
+    func check(_ draft: MapDraft, after before: MonitorRecords, _ view: ClusterView) throws(CommandFailure) {
+        guard draft.records.requiresAuth, !yesIReallyMeanIt else { return }
+        for name in draft.voterKeys(view) {
+            guard let old = before.entity(name), case let new = draft.records.entity(name), new != old,
+                new?.secret != old.secret || !draft.records.capabilities(ofEntity: name.text).allowsMonitor(.all)
+            else { continue }
+            throw CommandFailure(
+                EPERM,
+                "\(name) votes, and would be locked out, which may end the quorum for good: remove its vote first with "
+                    + "`nacre mon rm \(name)`, or add --yes-i-really-mean-it")
         }
     }
 }
@@ -275,6 +299,11 @@ extension MonitorRecords {
 }
 
 extension MapDraft {
+    /// The entities of the voting monitors. One that has always been alone is not in the map.
+    func voterKeys(_ view: ClusterView) -> [EntityName] {
+        (map.monitors.isEmpty ? [view.identity.name] : map.monitors.map(\.name)).compactMap(EntityName.monitor)
+    }
+
     /// Makes a new entity.
     mutating func createEntity(_ entry: Keyring.Entry) throws(CommandFailure) {
         guard records.count < MonitorBounds.records else {

@@ -33,7 +33,7 @@ enum ClientAccess {
         }
     }
 
-    /// A line for each key of connected clients that may do less in a pool after a command.
+    /// A clause for each key of connected clients that may do less in a pool after a command.
     static func warnings(after: MapDraft, before: MapDraft, _ view: ClusterView) -> [String] {
         guard after.changes != before.changes else { return [] }
         let pools = before.map.poolsInOrder.compactMap { old in after.map.pools[old.id].map { (old: old, new: $0) } }
@@ -53,7 +53,7 @@ enum ClientAccess {
                 return was.mayWriteAnyObject && !now.mayWriteAnyObject || was.mayReadAnyObject && !now.mayReadAnyObject
             }
             guard !lost.isEmpty else { return nil }
-            return "warning: \(entity) loses access to \(list(lost.map { "pool '\($0.new.name)'" })), and is in use by "
+            return "\(entity) loses access to \(list(lost.map { "pool '\($0.new.name)'" })), and is in use by "
                 + list(clients.map { Text.short($0.name) }) + ": `nacre auth caps` changes what a key may do"
         }
     }

@@ -15,6 +15,8 @@ package protocol ClusterCommand: ParsableArguments, CommandHandler {
     var endsLine: Bool { get }
     /// Formats the reply as human-readable text.
     func text(_ reply: Reply) -> String
+    /// False if the message shows that a monitor of an earlier release has ignored an argument.
+    func isAnswered(by message: String) -> Bool
 }
 
 extension ClusterCommand {
@@ -23,6 +25,7 @@ extension ClusterCommand {
     package static var inputKind: String? { nil }
     package var isSecret: Bool { false }
     package var endsLine: Bool { true }
+    package func isAnswered(by message: String) -> Bool { true }
 }
 
 extension ClusterCommand where Reply: ReadableReport {

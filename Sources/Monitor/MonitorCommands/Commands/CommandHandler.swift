@@ -5,10 +5,13 @@ package protocol CommandHandler: CommandArguments {
     static var function: CommandTable.Function { get }
     /// True if the command reports or judges how much data there is. A new leader then waits for the counts.
     static var needsCounts: Bool { get }
+    /// Whether the command takes a `PlanRequest`. All changes do, except the reports of programs.
+    static var hasPlan: Bool { get }
 }
 
 extension CommandHandler {
     package static var needsCounts: Bool { false }
+    package static var hasPlan: Bool { if case .change = function { true } else { false } }
 }
 
 /// A query, answered immediately from the committed state.
@@ -25,6 +28,12 @@ package protocol ReportHandler: QueryHandler {
 /// A change, evaluated in the next epoch.
 package protocol ChangeHandler: CommandHandler {
     func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult
+    /// Clauses for a dry run about what the change itself does not show.
+    func notes(_ view: ClusterView) -> [String]
+}
+
+extension ChangeHandler {
+    package func notes(_ view: ClusterView) -> [String] { [] }
 }
 
 /// A command whose arguments the monitor decodes as those of `Handler`.

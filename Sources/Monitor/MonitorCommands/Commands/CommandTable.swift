@@ -53,13 +53,13 @@ package enum CommandTable {
         case metadataServer
     }
 
-    private static let functions: [String: Function] = {
-        let handlers = [ClusterCommands.others, MirrorCommands.handlers, OverviewCommands.handlers].joined()
-        var functions = Dictionary(handlers.map { ($0, $1.function) }) { $1 }
+    private static let handlers: [String: any CommandHandler.Type] = {
+        let others = [ClusterCommands.others, MirrorCommands.handlers, OverviewCommands.handlers].joined()
+        var handlers = Dictionary(others.map { ($0, $1) }) { $1 }
         for command in ClusterCommands.all + ClusterCommands.ofPeers {
-            for words in command.entry.spellings { functions[words] = command.function }
+            for words in command.entry.spellings { handlers[words] = command }
         }
-        return functions
+        return handlers
     }()
 
     /// The handlers for Ceph's output formats.
@@ -83,7 +83,26 @@ package enum CommandTable {
 
     /// The handler for these words; `pool …` is short for `osd pool …`.
     package static func find(_ words: [String]) -> Function? {
-        functions[fullCommand(words)]
+        handlers[fullCommand(words)]?.function
+    }
+
+    /// See `CommandHandler.hasPlan`.
+    package static func hasPlan(_ words: [String]) -> Bool { handlers[fullCommand(words)]?.hasPlan == true }
+
+    /// Whether a metadata server makes the plan. Its `PlannedResult` becomes the input of the queued command.
+    package static func isPlannedByServer(_ words: [String]) -> Bool {
+        if case .metadataServer = find(words) { hasPlan(words) } else { words == SubvolumeKeyCommands.removeCommand }
+    }
+
+    /// The request without `PlanRequest.word`. Throws if that precedes a command that has no plan.
+    package static func unwrap(_ request: CommandRequest) throws(CommandFailure) -> CommandRequest {
+        guard request.words.first == PlanRequest.word else { return request }
+        var inner = request
+        inner.words.removeFirst()
+        guard hasPlan(inner.words) else {
+            throw CommandFailure(EINVAL, "'\(Text.short(fullCommand(inner.words)))' is not a change with a plan")
+        }
+        return inner
     }
 
     /// The full words under which a handler is registered.
@@ -111,28 +130,20 @@ package enum CommandTable {
         }
     }
 
-    /// Executes a command that changes the draft, and returns its reply; nil if it must wait for the next epoch.
+    /// Executes a queued command on the draft. Nil if it must wait for the next epoch.
     package static func change(_ request: CommandRequest, _ draft: inout MapDraft, context view: ClusterView)
-        -> CommandReply?
+        -> CommandOutcome?
     {
-        guard case .change(let change) = find(request.words) else {
-            preconditionFailure("\(request.words) is queued and changes nothing")
-        }
         do throws(CommandFailure) {
-            // A command that is refused half-way must leave no change behind.
-            var attempt = draft
-            var result = try change.init(request).apply(to: &attempt, view)
-            try StretchGuard.review(&attempt, after: draft, view)
-            let warnings = ClientAccess.warnings(after: attempt, before: draft, view)
-            if !warnings.isEmpty { result.message = (warnings + [result.message]).joined(separator: "\n") }
-            draft = attempt
-            return reply(request, result)
+            let run = try CommandRun(request, on: draft, view)
+            draft = run.draft
+            return CommandOutcome(reply(request, run.result), plan: run.plan)
         } catch {
-            return error.isLater ? nil : reply(request, error)
+            return error.isLater ? nil : CommandOutcome(reply(request, error))
         }
     }
 
-    private static func reply(_ request: CommandRequest, _ failure: CommandFailure) -> CommandReply {
+    package static func reply(_ request: CommandRequest, _ failure: CommandFailure) -> CommandReply {
         let missing = failure.missingArgument.map {
             "'\(request.words.joined(separator: " "))' needs the argument '\($0)'"
         }

@@ -97,6 +97,7 @@ package enum CrashCommands {
 
     /// Stores the report that a daemon has found on its host. Several daemons may send the same one.
     struct Post: ChangeHandler {
+        static let hasPlan = false
         var input = CommandInput()
 
         func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {

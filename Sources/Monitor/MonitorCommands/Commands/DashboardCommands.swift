@@ -117,25 +117,4 @@ enum DashboardCommands {
                 EINVAL, "'\(Text.short(name))' is not a name for a user: give up to 64 of a-z, A-Z, 0-9 and . _ - @")
         }
     }
-
-    // MARK: The audit log
-
-    struct Audit: ChangeHandler {
-        var input = CommandInput()
-
-        func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
-            try draft.require(.dashboard)
-            let entry = try input.decode(AuditEntry.self)
-            func cut(_ text: String) -> String { Text.clean(String(text.unicodeScalars.prefix(MonitorBounds.line))) }
-            var line = LogLine(
-                seconds: view.wallSeconds, monitor: view.identity.name, level: entry.isFailure ? .warning : .info,
-                text: "from='\(cut(entry.address))' user='\(cut(entry.user))' entity='\(cut(entry.entity))' "
-                    + "cmd='\(cut(entry.command))': \(cut(entry.outcome))")
-            line.user = cut(entry.user)
-            line.pool = entry.pool.flatMap { draft.map.pool(named: $0)?.id }
-            line.namespace = entry.namespace.flatMap { $0.isEmpty ? nil : Name(cut($0.text)) }
-            draft.log(line, in: .audit)
-            return CommandResult(line.text)
-        }
-    }
 }

@@ -8,6 +8,7 @@ enum GatewayCommands {
     /// Handles the report that a gateway sends every few seconds. The map changes only for facts that must survive a
     /// change of the leader.
     struct ReceiveReport: ChangeHandler {
+        static let hasPlan = false
         var input = CommandInput()
 
         func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {

@@ -31,6 +31,7 @@ enum MaintenanceLockCommands {
     /// Grants a host the maintenance lock if no other host holds it, all daemons are up and all PGs are complete. The
     /// host repeats the request to renew the lock.
     struct Take: ChangeHandler {
+        static let hasPlan = false
         var host: String
         var purpose: String
         var osds: [String]

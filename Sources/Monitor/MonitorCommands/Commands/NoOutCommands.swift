@@ -1,5 +1,6 @@
 import ArgumentParser
 import Glibc
+import Protocol
 import Wire
 
 /// `osd add-noout`, `set-group`: OSDs that stay in even if they are down for long, such as those of a host that is
@@ -60,6 +61,27 @@ enum NoOutCommands {
                 if (draft.records[key] != nil) != set { draft.setRecord(key, to: set ? .empty : nil) }
             }
             return ""
+        }
+
+        /// The flag prepares a stop, so a dry run asks `osd ok-to-stop` and `mon ok-to-stop`.
+        func notes(_ view: ClusterView) -> [String] {
+            guard set else { return [] }
+            let osds = Set(ids.flatMap { view.map.osds(called: Int32($0) == nil ? $0 : "osd.\($0)") ?? [] })
+            // Only a bucket stands for whole hosts.
+            let inBuckets = Set(ids.compactMap(view.map.crush.bucket(named:)).flatMap(view.map.crush.osds(in:)))
+            let hosts = HostTable(view).hosts.filter {
+                ids.contains($0.name) || !$0.osds.isEmpty && inBuckets.isSuperset(of: $0.osds)
+            }
+            let checks: [(any QueryHandler.Type, [String])] = [
+                (OSDSafety.OkToStop.self, osds.filter { view.map.osds[$0] != nil }.sorted().map(\.description)),
+                (CephDaemonReports.OkToStop.self, hosts.flatMap(\.monitors).map(\.monitor.name)),
+            ]
+            return checks.filter { !$0.1.isEmpty }.compactMap { check, names in
+                let request = CommandRequest(number: 0, words: [], arguments: ["ids": names.joined(separator: " ")])
+                let reply = CommandTable.read(request, check, view)
+                return reply.errno == 0
+                    ? nil : "do not stop \(Text.short(ids.joined(separator: ", "))) yet: \(reply.message)"
+            }
         }
     }
 }

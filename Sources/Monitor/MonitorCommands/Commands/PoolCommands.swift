@@ -255,7 +255,7 @@ enum PoolCommands {
         @Flag(
             name: [.long, .customLong("yes-i-really-really-mean-it-not-faking")], help: "Confirm the loss of its data.")
         var yesIReallyReallyMeanIt = false
-        @Flag(help: "Do not check whether images in other pools need it, for example because it does not answer.")
+        @Flag(help: "Do not check whether its images are in use or attached, or whether images elsewhere need it.")
         var withoutCheck = false
         var poolid: NumberArgument<Int64>?
         static let wire: WireFields = [
@@ -283,6 +283,10 @@ enum PoolCommands {
             }
             try delete(pool, &draft, view)
             return "pool '\(name)' removed"
+        }
+
+        func notes(_ view: ClusterView) -> [String] {
+            withoutCheck ? ["it is not checked whether clients or other images need its images"] : []
         }
     }
 

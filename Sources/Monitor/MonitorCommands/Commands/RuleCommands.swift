@@ -118,19 +118,25 @@ enum RuleCommands {
     struct GetMap: ClusterCommand, QueryHandler {
         static let entry = CommandEntry(
             "osd getcrushmap", "Write the compiled CRUSH map to a file, as crushtool reads it.")
+        @OptionGroup var epoch: EpochArgument
+        func isAnswered(by message: String) -> Bool { epoch.isNamed(in: message) }
 
         /// The compiled CRUSH map, as `crushtool` reads it.
-        func answer(_ view: ClusterView) -> CommandResult {
-            CommandResult("\(view.map.epoch)", output: view.map.crush.compiled)
+        func answer(_ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let map = try epoch.map(view)
+            return CommandResult("\(map.epoch)", output: map.crush.compiled)
         }
     }
 
     struct GetOSDMap: ClusterCommand, QueryHandler {
         static let entry = CommandEntry("osd getmap", "Write the OSD map to a file, for `balance --map`.")
+        @OptionGroup var epoch: EpochArgument
+        func isAnswered(by message: String) -> Bool { epoch.isNamed(in: message) }
 
         /// The OSD map in this project's own format, for `osd balance --map`.
-        func answer(_ view: ClusterView) -> CommandResult {
-            CommandResult("got osdmap epoch \(view.map.epoch)", output: view.map.encoded)
+        func answer(_ view: ClusterView) throws(CommandFailure) -> CommandResult {
+            let map = try epoch.map(view)
+            return CommandResult("got osdmap epoch \(map.epoch)", output: map.encoded)
         }
     }
 

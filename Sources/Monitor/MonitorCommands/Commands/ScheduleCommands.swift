@@ -9,6 +9,7 @@ enum ScheduleCommands {
 
     /// The monitor keeps the report in memory. Only the fact that the pool has schedules is stored.
     struct ReceiveReport: ChangeHandler {
+        static let hasPlan = false
         var target = PoolReference()
         var input = CommandInput()
 

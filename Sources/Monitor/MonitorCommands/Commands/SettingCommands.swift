@@ -175,8 +175,10 @@ enum SettingCommands {
 
         func reply(_ view: ClusterView) throws(CommandFailure) -> [LogReport] {
             let count = try number?.value(in: 1...Int(MonitorBounds.logLines)) ?? 10
-            let lines = view.records.log(.audit).filter {
-                $0.user == nil && ($0.text.contains(" cmd='config set ") || $0.text.contains(" cmd='config rm "))
+            let lines = view.records.log(.audit).filter { line in
+                // What follows the command may be a client's text.
+                let command = line.text.firstRange(of: "' cmd='").map { line.text[$0.upperBound...] } ?? ""
+                return line.user == nil && (command.hasPrefix("config set ") || command.hasPrefix("config rm "))
             }
             return lines.reversed().prefix(count).map { LogReport($0, in: .audit, map: view.map) }
         }

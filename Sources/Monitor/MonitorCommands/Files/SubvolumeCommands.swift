@@ -28,6 +28,7 @@ enum SubvolumeCommands {
     }
 
     struct Evict: RelayedCommand {
+        static let hasPlan = true
         static let entry = CommandEntry(
             "fs client evict", "End a client's session, and blocklist it. It loses the data that it has not written.")
         @Argument(help: FileSystemArgument.help) var volName: String
@@ -67,6 +68,7 @@ enum SubvolumeCommands {
     }
 
     struct EvictKey: RelayedCommand {
+        static let hasPlan = true
         static let entry = CommandEntry(
             "fs subvolume evict", "Evict the clients that have mounted a subvolume with a key.")
         @OptionGroup var subvolume: SubvolumeArguments
@@ -91,6 +93,7 @@ enum SubvolumeCommands {
     }
 
     struct RemoveGroup: RelayedCommand {
+        static let hasPlan = true
         static let entry = CommandEntry("fs subvolumegroup rm", "Remove an empty group.")
         @Argument(help: FileSystemArgument.help) var volName: String
         @Argument(help: ArgumentHelp("The group.", valueName: "group")) var groupName: String
@@ -145,6 +148,7 @@ enum SubvolumeCommands {
     }
 
     struct Resize: RelayedCommand {
+        static let hasPlan = true
         static let entry = CommandEntry("fs subvolume resize", "Change the quota of a subvolume.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: ArgumentHelp("Bytes, a size such as 500G, or inf.", valueName: "size")) var newSize: String
@@ -193,6 +197,7 @@ enum SubvolumeCommands {
     }
 
     struct RemoveValue: RelayedCommand {
+        static let hasPlan = true
         static let entry = CommandEntry("fs subvolume metadata rm", "Remove a value of a subvolume.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: ArgumentHelp("The key.", valueName: "key")) var keyName: String
@@ -221,6 +226,7 @@ enum SubvolumeCommands {
     }
 
     struct RemoveSnapshot: RelayedCommand {
+        static let hasPlan = true
         static let entry = CommandEntry("fs subvolume snapshot rm", "Remove a snapshot.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
@@ -286,6 +292,7 @@ enum SubvolumeCommands {
     }
 
     struct RemoveSnapshotValue: RelayedCommand {
+        static let hasPlan = true
         static let entry = CommandEntry("fs subvolume snapshot metadata rm", "Remove a value of a snapshot.")
         @OptionGroup var subvolume: SubvolumeArguments
         @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
@@ -302,6 +309,7 @@ enum SubvolumeCommands {
     }
 
     struct CancelClone: RelayedCommand {
+        static let hasPlan = true
         static let entry = CommandEntry("fs clone cancel", "Stop copying a clone.")
         @Argument(help: FileSystemArgument.help) var volName: String
         @Argument(help: ArgumentHelp("The clone.", valueName: "clone")) var cloneName: String

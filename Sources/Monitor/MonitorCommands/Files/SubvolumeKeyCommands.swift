@@ -120,6 +120,7 @@ package enum SubvolumeKeyCommands {
     }
 
     struct List: ClusterCommand, ChangeHandler {
+        static let hasPlan = false
         typealias Reply = CephReport
         static let entry = CommandEntry(
             "fs subvolume authorized_list", "Show the keys that were given access to a subvolume.")

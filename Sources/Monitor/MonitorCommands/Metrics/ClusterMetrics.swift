@@ -99,7 +99,7 @@ extension ClusterMetric {
             ("JOB_FAILING", .warning), ("OSD_NETWORK_FAULT", .warning), ("RECENT_CRASH", .warning),
             ("POOL_NO_REDUNDANCY", .warning), ("OSD_OVERCOMMITTED", .warning), ("OSD_CANNOT_GROW", .warning),
             ("OSD_WRITES_THROTTLED", .warning), ("BACKLOG_GROWING", .warning),
-            ("DASHBOARD_CERTIFICATE", .warning), ("WEBHOOK_FAILING", .warning),
+            ("DASHBOARD_CERTIFICATE", .warning), ("WEBHOOK_FAILING", .warning), ("POOL_MIN_SIZE_ONE", .warning),
         ] + ServiceReport.Check.allCases.map { ($0.rawValue, $0.severity) }
 
     private static func gaugeValue(_ severity: HealthReport.Severity) -> Double {

@@ -58,7 +58,7 @@ extension ClusterView {
         checkDaemons(add)
         LinkHealth(self).check(add)
         checkCrashes(add)
-        checkRedundancy(add)
+        RedundancyHealth.check(map, add)
         checkPlacement(add)
         checkSchedules(add)
         checkServices(add)
@@ -85,13 +85,6 @@ extension ClusterView {
             return "pool '\(pool.name)' has \(Int(min(share, 1) * 100)) % of its quota"
         }
         add("POOL_NEAR_FULL", .warning, "\(near.count) pool(s) near their quota", near.count, near)
-    }
-
-    private func checkRedundancy(_ add: AddCheck) {
-        let single = map.poolsInOrder.filter { $0.size == 1 }
-        add(
-            "POOL_NO_REDUNDANCY", .warning, "\(single.count) pool(s) have no replicas configured", single.count,
-            single.map { "pool '\($0.name)' has no replicas configured" })
     }
 
     /// PGs keep their old OSDs when their rule finds too few, so they look healthy until one fails.

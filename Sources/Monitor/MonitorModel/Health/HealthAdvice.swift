@@ -90,6 +90,8 @@ package enum HealthAdvice {
             "OSD_NETWORK_FAULT": "clients on other hosts may hang: repair the link, or stop these OSDs until then",
             "RECENT_CRASH":
                 "see `nacre crash ls` and `nacre crash info ID`; `nacre crash archive-all` ends this warning",
+            "POOL_MIN_SIZE_ONE":
+                "one more failed disk can then lose writes: when two copies work, run `nacre osd pool set POOL min_size 2`",
             "POOL_NO_REDUNDANCY":
                 "one failed disk loses data: with three OSDs, run `nacre osd pool set POOL size 3`, or mute this check",
             "GATEWAY_DOWN": "start them; `nacre gateway rm NAME` forgets one that is gone for good",

@@ -71,7 +71,7 @@ package struct DashboardState: Sendable {
     /// Why this monitor serves no client.
     package let outage: String?
     private let records: MonitorRecords
-    private let monitorName: String
+    package let monitorName: String
 
     package init(_ records: MonitorRecords, identity: MonitorIdentity, voters: [Endpoint], outage: String?) {
         (self.records, self.outage, monitorName) = (records, outage, identity.name)
@@ -83,6 +83,9 @@ package struct DashboardState: Sendable {
 
     /// The key for sending an `AuditEntry`. Users' keys may not, so that they cannot forge lines.
     package var monitorKey: Keyring.Entry? { EntityName.monitor(monitorName).flatMap(records.entity) }
+
+    /// The jobs of all hosts, as far as this monitor has learned them.
+    package var jobs: [JobRecord] { records.jobs }
 
     package func login(_ name: String) -> (user: DashboardUser, key: Keyring.Entry)? {
         records.dashboardUser(name).flatMap { user in records.key(of: user).map { (user, $0) } }

@@ -45,7 +45,7 @@ package struct LogLine: Hashable, Sendable {
 
 extension MonitorRecords {
     private static func lineCountKey(_ channel: LogLine.Channel) -> Bytes { Bytes("log/\(channel.rawValue)") }
-    private static func logKey(_ channel: LogLine.Channel, _ number: UInt64) -> Bytes {
+    fileprivate static func logKey(_ channel: LogLine.Channel, _ number: UInt64) -> Bytes {
         Bytes("log/\(channel.rawValue)/\(number % MonitorBounds.logLines)")
     }
 
@@ -57,19 +57,36 @@ extension MonitorRecords {
     package func log(_ channel: LogLine.Channel) -> [LogLine] {
         let count = lineCount(channel)
         let first = count - min(count, MonitorBounds.logLines)
-        return (first..<count).compactMap { number in
-            self[Self.logKey(channel, number)].flatMap { try? LogLine(decoding: $0, number: number) }
-        }
+        return (first..<count).compactMap { position in
+            let slot = Int(position % MonitorBounds.logLines)
+            let tag = channel == .audit ? AuditShare.tag(of: slot, in: self) : nil
+            return self[Self.logKey(channel, position)].flatMap {
+                try? LogLine(decoding: $0, number: tag?.number ?? position)
+            }
+        }.sorted { $0.number < $1.number }
     }
 }
 
 extension MapDraft {
     /// Stores a line. In a full channel, it replaces the oldest one.
     package mutating func log(_ line: LogLine, in channel: LogLine.Channel) {
+        guard channel == .cluster || !map.supports(.auditedSteps) else {
+            return audit(line, by: AuditShare(key: "", sender: "", isDestructive: false))
+        }
         if channel == .cluster { logEarlierLines() }
         let number = records.nextLine(channel)
         setRecord(number.place, to: line.encoded)
         setRecord(number.lineCountKey, to: Bytes("\(number.next)"))
+    }
+
+    /// Stores a line of the audit log. From level 12 on, `share` decides which line it replaces.
+    package mutating func audit(_ line: LogLine, by share: AuditShare) {
+        guard map.supports(.auditedSteps) else { return log(line, in: .audit) }
+        let next = records.nextLine(.audit), number = next.next &- 1
+        let tag = AuditShare.Tag(slot: share.slot(for: number, in: records), number: number, share: share)
+        setRecord(MonitorRecords.logKey(.audit, UInt64(tag.slot)), to: line.encoded)
+        setRecord(AuditShare.tagKeys[tag.slot], to: tag.encoded)
+        setRecord(next.lineCountKey, to: Bytes("\(next.next)"))
     }
 
     /// Stores the lines that were queued before this epoch.

@@ -40,11 +40,13 @@ import Wire
 /// | `nvme-keys/` + NQN | its TLS keys as JSON; from level 11 on |
 /// | `dashboard` | `DashboardStatus` as JSON; from level 11 on |
 /// | `dashboard-user/` + name | `DashboardUser` as JSON; from level 11 on |
+/// | `dashboard-job/` + id | `JobRecord` as JSON; from level 12 on |
 /// | `webhook` | `WebhookRecord` as JSON; from level 11 on |
 /// | `key/` + name | a value of `config-key set` |
 /// | `time/` + what | when OSDs went up or down last, or in or out, in seconds since 1970 |
 /// | `log/` + channel | how many lines it has had |
 /// | `log/` + channel + `/` + index | one of the latest lines, a `LogLine` |
+/// | `log/audit-share/` + index | that line's number and `AuditShare`; from level 12 on |
 package struct MonitorRecords: Sendable {
     private var values: [Bytes: Bytes]
 

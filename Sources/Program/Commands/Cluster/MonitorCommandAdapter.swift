@@ -2,6 +2,7 @@ import ArgumentParser
 import CommandSupport
 import Glibc
 import MonitorCommands
+import Reports
 
 /// Adapts a monitor command to the argument parser.
 struct MonitorCommandAdapter<Command: ClusterCommand>: AsyncParsableCommand {
@@ -28,17 +29,32 @@ struct MonitorCommandAdapter<Command: ClusterCommand>: AsyncParsableCommand {
     /// Errors that can be found without a cluster are reported before connecting.
     func validate() throws { _ = try command.arguments }
 
-    func run() async throws {
+    func run() async throws { try await run(PlanRequest()) }
+
+    func run(_ plan: PlanRequest) async throws {
         let files = CommandFiles(input: input, output: output)
         try await clientOptions.withAdministration { administration in
             // A long command reports its progress, and is then sent again.
             while true {
-                do throws(CommandError) { return try await administration.run(command, files: files) } catch {
+                do throws(CommandError) { return try await administration.run(command, files: files, plan: plan) } catch
+                {
                     guard error.errno == EINPROGRESS else { throw error }
                     Terminal.printError(error.description + "\n")
                 }
             }
         }
+    }
+}
+
+/// Adapts a monitor command that has a plan.
+struct PlannedCommandAdapter<Command: ClusterCommand>: AsyncParsableCommand {
+    static var configuration: CommandConfiguration { MonitorCommandAdapter<Command>.configuration }
+
+    @OptionGroup var adapter: MonitorCommandAdapter<Command>
+    @OptionGroup var planOptions: PlanOptions
+
+    func run() async throws {
+        try await adapter.run(PlanRequest(isDryRun: planOptions.dryRun, digest: planOptions.expectedDigest))
     }
 }
 
@@ -49,7 +65,7 @@ extension ClusterCommands {
     /// The direct subcommands of `group`.
     package static func subcommands(_ group: String) -> [any ParsableCommand.Type] {
         func adapter<Command: ClusterCommand>(_ command: Command.Type) -> any ParsableCommand.Type {
-            MonitorCommandAdapter<Command>.self
+            Command.hasPlan ? PlannedCommandAdapter<Command>.self : MonitorCommandAdapter<Command>.self
         }
         return byGroup[group, default: []].map { adapter($0) }
     }

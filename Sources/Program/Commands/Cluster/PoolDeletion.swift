@@ -54,7 +54,8 @@ package enum PoolDeletion {
         let more = uses.count > 4 ? ", and \(uses.count - 4) more" : ""
         return CommandFailure(
             EBUSY,
-            "pool '\(pool)' is needed: \(uses.prefix(4).joined(separator: ", "))\(more): close, flatten or remove these images first"
+            "pool '\(pool)' is needed: \(uses.prefix(4).joined(separator: ", "))\(more): close, detach, flatten or remove "
+                + "these images first, or add --\(PoolInspection.skip)"
         )
     }
 

@@ -112,6 +112,8 @@ final class World: MonitorEnvironment {
         }
     }
 
+    func storedMap(_ epoch: Epoch) -> OSDMap? { try? log.map(at: epoch) }
+
     func recordMissingEpoch(_ epoch: Epoch, knownBy peer: String) { lacking.append("\(epoch) of \(peer)") }
     func stop(because reason: String) { stops.append(reason) }
 

@@ -62,8 +62,9 @@ final class HealthRule {
 }
 
 extension HealthReport {
-    /// True if it is OK, and not because somebody has muted a check. A warning of too few monitors explains no fault.
+    /// True if it is OK, and not because somebody has muted a check. A warning of a risk explains no fault.
     package var isSilent: Bool {
-        (status == .ok || Array(checks.keys) == ["MON_NO_REDUNDANCY"]) && mutes?.isEmpty != false
+        (status == .ok || checks.keys.allSatisfy(["MON_NO_REDUNDANCY", "POOL_MIN_SIZE_ONE"].contains))
+            && mutes?.isEmpty != false
     }
 }

@@ -102,8 +102,8 @@ package struct CephPeers {
         clients[session].map { client in
             MonitorPeer(
                 role: .client, name: client.client.name, incarnation: client.client.number,
-                authenticatedPeer: client.client.authenticatedPeer
-            )
+                authenticatedPeer: client.client.authenticatedPeer,
+                host: client.client.source == .none ? nil : client.client.source.description)
         }
     }
 

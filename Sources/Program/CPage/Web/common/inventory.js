@@ -9,7 +9,7 @@ import {bar, button, column, more, note, quiet, table, title, unknown} from './w
 
 const OPEN_HOSTS = 6;
 const OPEN_DISKS = 8;
-const AUDIT_LINE = /^from='[^']*' (?:user='[^']*' )?entity='([^']*)' cmd='(.*?)': (.*)$/;
+const AUDIT_LINE = /^from='[^']*' (?:(?:user|host)='[^']*' )?entity='([^']*)' cmd='(.*?)': (.*)$/;
 const LOG_TONES = {'[ERR]': 'bad', '[WRN]': 'warn'};
 
 /** The raw bytes for each stored byte. */
