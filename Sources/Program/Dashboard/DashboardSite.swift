@@ -18,7 +18,7 @@ package struct DashboardSite: Sendable {
         self.logins = logins
         cluster = ClusterAccess(logger: logger, state: state)
         jobs = JobRunner(directory: directory, cluster: cluster, logger: logger)
-        Task { [jobs] in await jobs.logOutcomes() }
+        Task { [jobs] in await jobs.followCluster() }
     }
 
     package func respond(to request: WebRequest) async -> WebResponse {

@@ -42,11 +42,43 @@ import Wire
         #expect(try table.job("1", for: anna, now: 0).report.result?["secret_key"] == .text("sesame"))
         #expect(try table.job("1", for: anna, now: JobTable.resultSeconds + 1).report.result == nil)
         #expect(try table.job("1", for: requester("root", mon: "allow *"), now: 0).report.result == nil)
-        for json in [table.stored.json(), table.reports(for: anna).json()] { #expect(!String(json).contains("sesame")) }
+        for json in [table.stored.json(), table.all(for: anna).json(), table.stored.map { $0.record(at: "a") }.json()] {
+            #expect(!String(json).contains("sesame"))
+        }
         for other in [try requester("ben"), try requester("anna", entity: "client.other")] {
-            #expect(table.reports(for: other).isEmpty)
+            #expect(table.all(for: other).isEmpty)
             #expect(throws: WebError.self) { try table.job("1", for: other, now: 0) }
         }
+    }
+
+    @Test func hostsShowTheSameJobs() throws {
+        var (own, lost, anna) = (JobTable(now: 0), job("1"), try requester("anna"))
+        try own.add(lost)
+        lost.end(with: CommandError(errno: EINTR, "interrupted by the loss of mon.c"), now: 5)
+        let shared = [lost.record(at: "c"), job("2").record(at: "a"), job("3", of: "ben").record(at: "a")]
+        let lists = [JobTable(stored: own.stored, now: 9), JobTable(now: 9)].map {
+            $0.all(for: anna, besides: shared).map(\.report)
+        }
+        #expect(lists[0].map(\.id) == ["2", "1"] && lists[0].json() == lists[1].json())
+        #expect(throws: WebError.self) { try own.job("3", for: anna, besides: shared, now: 9) }
+    }
+
+    @Test func oldFailureGivesNoAdvice() throws {
+        var table = JobTable(now: 0)
+        let (anna, failure) = (try requester("anna"), CommandError(errno: EBUSY, "it is half done: run it again"))
+        try table.add(job("1"))
+        table.update("1") { $0.end(with: failure, now: 0) }
+        #expect(try table.job("1", for: anna, now: 1).failure == failure)
+        #expect(try table.job("1", for: anna, now: JobTable.adviceSeconds + 1).report.error == "it is half done")
+        #expect(table.all(for: anna).map(\.report.error) == ["it is half done"])
+        #expect(job("").outcome(failure).outcome == "failed: it is half done")
+    }
+
+    @Test func hostIsLostOnlyAfterItsGrace() {
+        var hosts = LostHosts()
+        let start = ContinuousClock.now, steps: [Set<String>] = [["b", "c"], ["c"], ["b", "c"]]
+        let lost = steps.enumerated().map { hosts.update(missing: $1, now: start + LostHosts.grace / 2 * $0) }
+        #expect(lost == [[], [], ["c"]])
     }
 
     @Test func runningJobsAreLimited() throws {

@@ -11,14 +11,14 @@ extension Route {
         "wait", "Wait", .integer(0...30), help: "The most seconds to wait for the job's end.")
 
     static let jobs: [Route] = [
-        .get("/api/jobs", "List the jobs of this host, newest first") { call in
-            JobList(jobs: await call.site.jobs.reports(for: Requester(call.session)))
+        .get("/api/jobs", "List the jobs of the cluster, newest first") { call in
+            JobList(jobs: await JobAdvice.add(to: call.site.jobs.all(for: Requester(call.session)), for: call))
         },
         .get("/api/job", "Show a job", [jobID, jobWait.optional]) { call in
-            try await call.site.jobs.job(
+            let job = try await call.site.jobs.job(
                 call.arguments.required("id"), for: Requester(call.session),
-                waiting: .seconds(call.arguments.integer("wait") ?? 0)
-            ).report
+                waiting: .seconds(call.arguments.integer("wait") ?? 0))
+            return await JobAdvice.add(to: [job], for: call)[0]
         },
         Route(
             method: "POST", path: "/api/job/cancel", summary: "Cancel a job",

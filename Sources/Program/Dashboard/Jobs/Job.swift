@@ -23,7 +23,9 @@ package struct JobReport: Report, Sendable {
     var progress: Double?
     /// The last lines that the command has printed.
     var output = ""
-    var error: String?
+    package var error: String?
+    /// What is left to do after a failure, by the present state.
+    var advice: String?
     /// What the command has printed as JSON. It may be a secret.
     package var result: JSONValue?
 }
@@ -33,6 +35,10 @@ package struct Job: Codable, Sendable {
     package var report: JobReport
     /// The log's entry for the start.
     let start: AuditEntry
+    /// The image and the snapshot that the change names.
+    var subject: String?
+    /// Orders the jobs that start within a second.
+    package var nanoseconds: Int?
     private var errno: Int32 = 0
     /// Whether the cluster's log has the outcome.
     var isLogged = false
@@ -42,13 +48,42 @@ package struct Job: Codable, Sendable {
         self.start = start
     }
 
+    /// A job as the cluster knows it.
+    package init(_ record: JobRecord) {
+        self.init(id: record.id, operation: record.operation, start: record.start, now: record.started)
+        (subject, nanoseconds, isLogged) = (record.subject, record.nanoseconds, true)
+        (report.progress, report.output) = (record.progress, record.output)
+        guard let ended = record.ended else { return }
+        end(with: record.error.map { CommandError(errno: record.errno, $0) }, now: ended)
+    }
+
+    /// What the cluster learns of a job that runs beside this monitor.
+    package func record(at monitor: String) -> JobRecord {
+        var start = start
+        start.command = String(start.command.unicodeScalars.prefix(Transcript.lineBytes))
+        var record = JobRecord(
+            id: report.id, operation: report.operation, monitor: monitor, start: start, started: report.started)
+        (record.subject, record.nanoseconds) = (subject, nanoseconds ?? 0)
+        (record.ended, record.progress, record.errno) = (report.ended, report.progress, errno)
+        record.output = String(report.output.unicodeScalars.suffix(Transcript.lineBytes))
+        record.error = report.error.map { AuditText.cause(of: $0) }
+        return record
+    }
+
+    /// The job as it is shown later: without its result, and without the advice of its error.
+    var archived: Job {
+        var job = self
+        (job.report.result, job.report.error) = (nil, report.error.map { AuditText.cause(of: $0) })
+        return job
+    }
+
     var isRunning: Bool { report.state == .running }
 
     package var failure: CommandError? { report.error.map { CommandError(errno: errno, $0) } }
 
     /// The error of a command that did not run to its end.
     static func interruption(by cause: String) -> CommandError {
-        CommandError(errno: EINTR, "interrupted by \(cause): the change may be incomplete, so repeat it")
+        CommandError(errno: EINTR, "interrupted by \(cause): the change may be incomplete")
     }
 
     package mutating func show(_ transcript: Transcript) {
@@ -65,7 +100,8 @@ package struct Job: Codable, Sendable {
     /// name other pools.
     package func outcome(_ failure: CommandError?) -> AuditEntry {
         let reason = failure.map {
-            start.pool == nil || $0.errno == EINTR ? $0.description : String(cString: strerror($0.errno))
+            start.pool == nil || $0.errno == EINTR
+                ? AuditText.cause(of: $0.description) : String(cString: strerror($0.errno))
         }
         var entry = start
         (entry.outcome, entry.isFailure) = (reason.map { "failed: \($0)" } ?? "finished", failure != nil)

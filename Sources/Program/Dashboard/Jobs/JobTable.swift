@@ -1,16 +1,19 @@
 import DashboardServer
+import MonitorModel
 import Reports
 
 /// The running and the recent jobs of one host. A job's result leaves the table only for the job's own user, and only
-/// for a few minutes.
+/// for a few minutes. Queries add the jobs that the cluster knows, so all hosts show the same.
 package struct JobTable: Sendable {
     /// Oldest first.
     private var jobs: [Job]
 
-    package static let limit = 100
+    package static let limit = JobRecord.limit
     package static let runningLimit = 32
     package static let runningLimitPerUser = 8
     package static let resultSeconds = 600
+    /// How long the advice of an error is shown to the user who waits for the job.
+    package static let adviceSeconds = 30
 
     /// Continues after a restart. Commands end with the process that has started them.
     package init(stored: [Job] = [], now: Int) {
@@ -20,14 +23,10 @@ package struct JobTable: Sendable {
         }
     }
 
-    /// All jobs, without their results.
-    package var stored: [Job] {
-        jobs.map { job in
-            var job = job
-            job.report.result = nil
-            return job
-        }
-    }
+    /// The jobs of this host, without their results.
+    package var stored: [Job] { jobs.map(\.archived) }
+
+    subscript(id: String) -> Job? { jobs.first { $0.report.id == id } }
 
     /// The ended jobs whose outcome the cluster's log still lacks.
     package var unlogged: [Job] { stored.filter { !$0.isRunning && !$0.isLogged } }
@@ -54,17 +53,33 @@ package struct JobTable: Sendable {
         if let index = jobs.firstIndex(where: { $0.report.id == id }) { change(&jobs[index]) }
     }
 
-    /// Newest first.
-    package func reports(for requester: Requester) -> [JobReport] {
-        stored.filter(requester.sees).reversed().map(\.report)
+    /// The jobs of this host and of the cluster, newest first.
+    package func all(for requester: Requester, besides shared: [JobRecord] = []) -> [Job] {
+        var byID = Dictionary(shared.map { ($0.id, Job($0)) }) { $1 }
+        for job in stored where !Self.isOutdated(job, by: byID[job.report.id]) { byID[job.report.id] = job }
+        func start(_ job: Job) -> (Int, Int, String) { (job.report.started, job.nanoseconds ?? 0, job.report.id) }
+        let newest = byID.values.sorted {
+            endOrder($0) != endOrder($1) ? endOrder($0) > endOrder($1) : start($0) > start($1)
+        }
+        return newest.prefix(max(Self.limit, newest.count(where: \.isRunning))).filter(requester.sees)
+            .sorted { start($0) > start($1) }
+    }
+
+    /// After a restart, the cluster may have ended the job already.
+    private static func isOutdated(_ own: Job, by shared: Job?) -> Bool {
+        own.failure?.errno == Job.interruption(by: "").errno && shared?.isRunning == false
     }
 
     /// Throws 404, also for the job of another user.
-    package func job(_ id: String, for requester: Requester, now: Int) throws(WebError) -> Job {
-        guard var job = jobs.first(where: { $0.report.id == id }), requester.sees(job) else {
-            throw WebError(404, "there is no job '\(Text.short(id))': each host keeps its last \(Self.limit) jobs")
-        }
-        if !requester.owns(job) || now - (job.report.ended ?? now) > Self.resultSeconds { job.report.result = nil }
-        return job
+    package func job(_ id: String, for requester: Requester, besides shared: [JobRecord] = [], now: Int)
+        throws(WebError) -> Job
+    {
+        let known = shared.first { $0.id == id }.map { Job($0) }
+        guard let job = self[id].flatMap({ Self.isOutdated($0, by: known) ? nil : $0 }) ?? known, requester.sees(job)
+        else { throw WebError(404, "there is no job '\(Text.short(id))': the last \(Self.limit) jobs are kept") }
+        let age = now - (job.report.ended ?? now)
+        var shown = age > Self.adviceSeconds ? job.archived : job
+        shown.report.result = requester.owns(job) && age <= Self.resultSeconds ? job.report.result : nil
+        return shown
     }
 }

@@ -35,10 +35,11 @@ function jobCard(job, jobs) {
       quiet(joined(job.user, date(job.started), state)),
       isRunning && mayChange(job.operation) && button('Stop', () => stop(job)))),
     job.error && (wasRepeated(job, jobs) ? quiet('It was run again later.') : make('div.error', message(job.error))),
+    job.advice && make('div.error', message(job.advice)),
     isRunning ? progress(job) : make('pre.quiet', job.output.trim()));
 }
 
-/** The jobs are newest first. The error of a repeated job is not shown, because its advice no longer holds. */
+/** The jobs are newest first. The error of a repeated job is not shown, because it no longer matters. */
 const wasRepeated = (job, jobs) => jobs.find(other => other.command === job.command) !== job;
 
 /** The running jobs, and a line about the user's long jobs that have failed within a day. */
@@ -60,7 +61,7 @@ export function jobNotices(user) {
 
 export function jobsScreen() {
   return [
-    headline('Started through this host', 'Jobs'),
+    headline('Started through any host', 'Jobs'),
     known(readJobs(), ({jobs}) => jobs.length ? jobs.map(job => jobCard(job, jobs)) : note('No jobs.')),
   ];
 }
