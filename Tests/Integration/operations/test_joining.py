@@ -186,16 +186,19 @@ def test_each_disk_gets_an_osd_and_a_missing_disk_is_not_replaced(hosts, first, 
 
 
 def test_reinstalled_host_takes_its_disk_back(hosts, first, workspace):
+    def wait_for_osds(count):
+        wait_until(f"{count} OSDs are up", lambda: first.nacre.json("osd", "stat")["num_up_osds"] == count)
+
     _, second, third = hosts
     second.join(first)
     disk = new_disk(workspace, "disk", "2G").path
     third.join(first, "--osd-disk", disk)
-    third.wait_until_healthy()
+    first.wait_for_quorum(3)
     third.process.stop()
     shutil.rmtree(third.path)
-    wait_until("its OSD is down", lambda: first.nacre.json("osd", "stat")["num_up_osds"] == 3)
+    wait_for_osds(3)
     third.join(first, "--osd-disk", disk)
-    third.wait_until_healthy()
+    wait_for_osds(4)
     third.restart()
-    third.wait_until_healthy()
+    wait_for_osds(4)
     assert first.nacre.json("osd", "ls") == [0, 1, 2, 3]
