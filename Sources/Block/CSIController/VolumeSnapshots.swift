@@ -42,7 +42,7 @@ struct VolumeSnapshots: Sendable {
         if let old = entry(of: id, in: info), old.isBeingRemoved {
             try await ImageSnapshots(store).removeSnapshot(old, of: info)
         }
-        let count = info.header.snapshots.count { !$0.isTemporary && $0.name != id.name }
+        let count = info.header.snapshots.count { !$0.isTemporary && !$0.isKept && $0.name != id.name }
         if let limit = info.header.snapshotLimit, count >= limit {
             throw RPCError(
                 .resourceExhausted, "image '\(store.displayName(info.name))' may have \(limit) snapshots: delete some")

@@ -7,9 +7,11 @@ package enum ImageCommandTree {
     package static let nvme: [any ParsableCommand.Type] = [NVMeSetupCommand.self, NVMePruneCommand.self]
     /// `nacre slow`.
     package static let slow: any ParsableCommand.Type = SlowCommand.self
+    /// `nacre undo`.
+    package static let undo: any ParsableCommand.Type = UndoCommand.self
 
     /// Whether a command also accepts arbitrary positional arguments.
     package static func takesPositionals(_ command: any ParsableCommand.Type) -> Bool {
-        command == MirrorCommand.self || command == MirrorPoolCommand.self
+        command == MirrorCommand.self || command == MirrorPoolCommand.self || command == UndoCommand.self
     }
 }

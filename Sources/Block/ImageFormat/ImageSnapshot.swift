@@ -45,9 +45,24 @@ public struct ImageSnapshot: Hashable, Sendable, WireRecord {
 
     /// Frees the snapshot's name by replacing it with one that users cannot specify.
     package mutating func hide() {
-        formerName = name
+        formerName = formerName ?? name
         name = Name("@" + ImageNaming.hexadecimal(id.rawValue))
     }
+
+    private static let keptPrefix = "@undo."
+
+    /// The entry of `nacre undo` for which this hidden snapshot is kept; nil for any other snapshot.
+    package var undoID: String? { isKept ? String(name.text.dropFirst(Self.keptPrefix.count)) : nil }
+    package var isKept: Bool { isHidden && name.utf8.starts(with: Self.keptPrefix.utf8) }
+
+    /// Hides the snapshot for an entry of `nacre undo`. It then stays although it has no clones.
+    package mutating func keep(for undoID: String) {
+        hide()
+        name = Name(Self.keptPrefix + undoID)
+    }
+
+    /// Gives a hidden snapshot its name back.
+    package mutating func reveal() { (name, formerName) = (formerName ?? name, nil) }
 
     package init(id: SnapID, name: Name, size: ByteCount, created: Timestamp) {
         self.id = id

@@ -56,7 +56,7 @@ extension ImageClass {
                 try context.removeOmapKeys([ImageNaming.snapshotLimit])
                 return .empty
             }
-            guard try context.snapshots().count(where: { $0.service == nil }) <= limit else {
+            guard try context.snapshots().count(where: { $0.service == nil && !$0.isKept }) <= limit else {
                 throw .errno(Errno.range)
             }
             try context.setOmap(ImageNaming.snapshotLimit, ImageNaming.number(limit))
@@ -117,9 +117,8 @@ extension ImageClass {
             let most = try limit.map { value throws(ClassFailure) in
                 try decodeStored(value) { r throws(WireError) in try r.readU64() }
             }
-            guard all.count(where: { $0.service == nil }) < most ?? .max, all.count < SnapLimits.contextSnaps else {
-                throw .errno(Errno.quota)
-            }
+            let own = all.count { $0.service == nil && !$0.isKept }
+            guard own < most ?? .max, all.count < SnapLimits.contextSnaps else { throw .errno(Errno.quota) }
             let now = context.wallNanoseconds
             let created = Timestamp(
                 seconds: UInt32(truncatingIfNeeded: now / 1_000_000_000), nanoseconds: UInt32(now % 1_000_000_000))

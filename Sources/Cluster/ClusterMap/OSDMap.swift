@@ -36,7 +36,7 @@ public struct OSDMap: Sendable {
         exceptions = PGExceptions()
     }
 
-    public func pool(named name: Name) -> Pool? { pools.values.first { $0.name == name } }
+    public func pool(named name: Name) -> Pool? { pools.values.first { $0.name == name && !$0.isKept } }
 
     /// The pools, sorted by ID.
     public var poolsInOrder: [Pool] { pools.values.sorted { $0.id < $1.id } }

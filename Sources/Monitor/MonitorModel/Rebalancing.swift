@@ -79,7 +79,7 @@ extension ClusterView {
 
     /// The number of PG copies per OSD after adding `new` copies to the map.
     package func groupsPerOSD(adding new: UInt64, to map: OSDMap) -> UInt64 {
-        let old = map.pools.values.reduce(0) { $0 + UInt64($1.size) * UInt64($1.groupCount) }
+        let old = map.namedPools.reduce(0) { $0 + UInt64($1.size) * UInt64($1.groupCount) }
         return (old + new) / UInt64(max(map.osds.values.count(where: \.isIn), Int(PoolDefaults.size)))
     }
 

@@ -100,7 +100,7 @@ package struct UsageHistory {
     /// Counted by pool, so that an OSD that is down does not look like freed space. Nor do PGs without a report.
     private func bytesUsed(_ view: ClusterView) -> UInt64 {
         var (sum, isWhole) = (UInt64(0), true)
-        for pool in view.map.poolsInOrder {
+        for pool in view.map.namedPools {
             sum &+= view.usedBytes(of: pool)
             isWhole = isWhole && view.contents(of: pool).isWhole
         }

@@ -14,7 +14,7 @@ package enum CommandTree {
         PlacementGroupCommand.self,
         CrushToolCommand.self,
         AuthCommand.self, SettingsCommand.self, LogCommand.self, WatchCommand.self, ImageCommandTree.slow,
-        TopCommand.self, MonitorCommandGroup<WebhookCommandGroup>.self,
+        TopCommand.self, MonitorCommandGroup<WebhookCommandGroup>.self, ImageCommandTree.undo,
     ]
 
     /// The commands that are listed last.

@@ -263,6 +263,7 @@ extension RunningDaemon {
         }
         let report = configuration.baseReport(nvme)
         let schedules = Task { await cluster.keepLoggedSchedules { logger.warning("\($0)") } }
+        let undo = Task { await UndoSweeper.run(on: cluster) { logger.warning("\($0)") } }
         let rollbacks = Task { await cluster.watchRollbacks { images.use.interruptedRollbacks = $0 } }
         let reporter = GatewayReporter(cluster, report, images.use)
         let troubleReporter = DaemonReporter(cluster, kind: "nbd", name: report.name) {
@@ -274,6 +275,7 @@ extension RunningDaemon {
         }
         @Sendable func willStop() {
             schedules.cancel()
+            undo.cancel()
             rollbacks.cancel()
             images.willStop()
         }

@@ -8,7 +8,9 @@ extension ClientOptions {
     /// Runs a command on images of the cluster.
     package func rbd(_ body: (Cluster) async throws -> Void) async throws {
         try await withCluster { connection in
-            do { try await body(connection.cluster) } catch { throw CommandError(error) }
+            do { try await UndoTerm.applying(of: connection.cluster) { try await body(connection.cluster) } } catch {
+                throw CommandError(error)
+            }
         }
     }
 

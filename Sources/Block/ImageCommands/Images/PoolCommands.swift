@@ -63,7 +63,7 @@ private struct PoolStats: Report {
 
         mutating func add(_ header: ImageHeader) {
             count += 1
-            snapCount += header.snapshots.count
+            snapCount += header.snapshots.count { !$0.isKept }
             provisionedBytes &+= header.size.rawValue
             let largest = header.snapshots.map(\.size).max() ?? header.size
             maxProvisionedBytes &+= max(largest, header.size).rawValue

@@ -79,7 +79,7 @@ extension SnapshotCommand {
             try await clientOptions.rbd { cluster in
                 let (images, info) = try await cluster.find(image)
                 let snapshots = info.header.snapshots.filter {
-                    all || !$0.isOfGroup && !$0.isHidden && !$0.isTemporary
+                    all && !$0.isKept || !$0.isOfGroup && !$0.isHidden && !$0.isTemporary
                 }
                 let groups = ImageGroups(images, pool: images.poolID)
                 let origins = try await groups.origins(of: snapshots.filter(\.isOfGroup))

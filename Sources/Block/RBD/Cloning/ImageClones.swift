@@ -121,9 +121,9 @@ package struct ImageClones: Sendable {
 
     // MARK: Children
 
-    /// The clones of a snapshot of an image, or of all.
+    /// The clones of a snapshot of an image, or of all, without those that are only kept for `nacre undo`.
     package func children(of info: ImageInfo, at snap: SnapID? = nil) async throws(RBDError) -> [ImageChild] {
-        try await clones(of: info.id, info.name, at: snap).children
+        try await KeptClones(store).live(among: clones(of: info.id, info.name, at: snap).children, of: info.id)
     }
 
     /// The clones, and the header value that changes whenever a child is added. With `onlyFirst`, the search ends when
@@ -175,7 +175,7 @@ package struct ImageClones: Sendable {
     /// False if the child entry is left over from an interrupted command.
     private func childExists(_ child: ImageChild, of id: String) async throws(RBDError) -> Bool {
         guard let there = try await store.neighbourIfExists(child.pool, child.namespace, for: child.id) else {
-            return false
+            return await store.isKept(child.pool)
         }
         let parents = try await there.header(of: child.id, Name(child.id))?.parents ?? []
         return parents.contains {

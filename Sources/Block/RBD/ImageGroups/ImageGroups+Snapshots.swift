@@ -48,9 +48,9 @@ public struct GroupSnapshot: Hashable, Sendable {
 }
 
 extension ImageGroups {
-    private func key(_ snapshot: GroupSnapshot) -> Bytes { Bytes("snapshot_" + snapshot.id) }
+    func key(_ snapshot: GroupSnapshot) -> Bytes { Bytes("snapshot_" + snapshot.id) }
     /// The key that prevents two snapshots with the same name.
-    private func nameKey(_ name: Name) -> Bytes { Bytes("nacre_name_" + name.text) }
+    func nameKey(_ name: Name) -> Bytes { Bytes("nacre_name_" + name.text) }
     /// The name of the snapshot of each image.
     func imageSnapshotName(_ snapshot: GroupSnapshot, ofID group: String) -> Name {
         Name("\(ImageSnapshot.groupPrefix)\(pool)_\(group)_\(snapshot.id)")
@@ -179,10 +179,16 @@ extension ImageGroups {
     /// Removes a snapshot of a group. A retry completes it after a crash.
     public func removeSnapshot(_ snapshotName: Name, of name: Name) async throws(RBDError) {
         let id = try await id(of: name)
-        try await remove(try await find(snapshotName, id, name), ofID: id)
+        try await removeOrKeep(try await find(snapshotName, id, name), ofID: id, name)
     }
 
-    func remove(_ snapshot: GroupSnapshot, ofID id: String) async throws(RBDError) {
+    /// Removes a snapshot, and keeps it for `nacre undo` if the command does that.
+    func removeOrKeep(_ snapshot: GroupSnapshot, ofID id: String, _ name: Name) async throws(RBDError) {
+        let isKept = try await UndoKeeper.current(for: store)?.prepareToKeep(snapshot, ofGroup: id, name) ?? false
+        try await remove(snapshot, ofID: id, isKept: isKept)
+    }
+
+    func remove(_ snapshot: GroupSnapshot, ofID id: String, isKept: Bool = false) async throws(RBDError) {
         if !snapshot.isBeingRemoved {
             // Mark it first, so that a command that is still creating it does not report success.
             var marked = snapshot
@@ -196,17 +202,24 @@ extension ImageGroups {
                 )
             }
         }
-        try await deleteSnapshot(snapshot, ofID: id)
+        try await deleteSnapshot(snapshot, ofID: id, isKept: isKept)
     }
 
     /// Removes the snapshots of the images, and then the group's entry.
-    private func deleteSnapshot(_ snapshot: GroupSnapshot, ofID id: String) async throws(RBDError) {
+    private func deleteSnapshot(_ snapshot: GroupSnapshot, ofID id: String, isKept: Bool = false) async throws(RBDError)
+    {
         let own = imageSnapshotName(snapshot, ofID: id)
         for image in snapshot.images {
             do throws(RBDError) {
                 // An image that has left the group may be in the trash by now.
                 let info = try await ImageTrash(store).info(ofID: image)
-                try await ImageSnapshots(store).deleteSnapshot(try ImageSnapshots(store).find(own, info), info)
+                let found = try ImageSnapshots(store).find(own, info)
+                if isKept, found.isWorthKeeping {
+                    try ImageSnapshots(store).requireRemovable(found, of: info)
+                    try await ImageSnapshots(store).hide(found, info, keptFor: snapshot.id)
+                } else {
+                    try await ImageSnapshots(store).deleteSnapshot(found, info)
+                }
                 _ = try? await ImageClients(store).notifyHeaderChanged(of: info)
             } catch {
                 // An image that does not exist any more has no snapshots.
@@ -250,6 +263,8 @@ extension ImageGroups {
             try await ImageClients(store).refreshClients(of: info)
             try await ImageClients(store).requireNoWatchers(info.id, info.name)
         }
+        try await UndoKeeper.current(for: store)?.keepState(
+            .groupRollback, of: name, closed: infos, before: snapshotName)
         for (index, info) in infos.enumerated() {
             try await SnapshotRollback(of: info.name, in: store.pinned(to: info), to: own).run()
             progress?(UInt64(index + 1), UInt64(infos.count) + 1)

@@ -50,7 +50,10 @@ public struct ImageGroups: Sendable {
     /// Makes a group. Throws EEXIST when there is one of this name.
     public func create(_ name: Name) async throws(RBDError) {
         try Self.validateName(name)
-        let id = ImageNaming.hexadecimal(store.randomID())
+        try await create(name, id: ImageNaming.hexadecimal(store.randomID()))
+    }
+
+    func create(_ name: Name, id: String) async throws(RBDError) {
         let steps: [ObjectOperation] =
             [.create(exclusive: false), .compareOmap(key: ImageNaming.nameKey(name), expected: nil)]
             + addEntryOperations(name, id)
@@ -73,7 +76,7 @@ public struct ImageGroups: Sendable {
     /// Removes a group with its snapshots; its images stay. A retry completes it after a crash.
     public func remove(_ name: Name) async throws(RBDError) {
         let id = try await id(of: name)
-        for snapshot in try await snapshots(ofID: id) { try await remove(snapshot, ofID: id) }
+        for snapshot in try await snapshots(ofID: id) { try await removeOrKeep(snapshot, ofID: id, name) }
         for member in try await members(ofID: id) { try await detachMember(member, from: id) }
         try await store.removeObject(Self.header(id), name)
         _ = try await store.performGuarded(

@@ -76,6 +76,7 @@ package struct ImageRemover: Sendable {
             if claim.isCreating {
                 try await store.releaseSnapshotIDs(header.snapshots, of: header, name)
             } else if !header.snapshots.isEmpty {
+                try await KeptClones(store).giveUp(of: info)
                 try await ScheduledSnapshots(store).removeScheduledSnapshots(ofID: claim.id, name)
             }
             let isDataRemoved = mayProbe ? try await removeDataByProbing(of: info) : false
@@ -87,6 +88,13 @@ package struct ImageRemover: Sendable {
 
     static func operation(_ info: ImageInfo, isCreating: Bool) -> ImagePolicy.Operation {
         isCreating ? .removeIncomplete : info.header.isBeingRemoved ? .resumeRemoval : .remove
+    }
+
+    /// The checks of `removeContent` for a complete image, except for its watchers.
+    func requireRemovable(_ info: ImageInfo) async throws(RBDError) {
+        try await store.require(.remove, on: ImageGroups(store).leaveGroupIfRemoved(info))
+        try await requireNoSnapshots(of: info, exceptScheduled: true)
+        try await clients.refreshClients(of: info)
     }
 
     /// Step 2 without a listing: queries each possible object. Returns false, and does
@@ -138,7 +146,7 @@ package struct ImageRemover: Sendable {
     }
 
     /// Throws ENOTEMPTY while an image has snapshots, and names the clones that need them. With `exceptScheduled`,
-    /// the snapshots of schedules and services are allowed unless they have clones or protection.
+    /// the snapshots of schedules and services, and hidden ones, are allowed unless they have clones or protection.
     func requireNoSnapshots(of info: ImageInfo, exceptScheduled: Bool = false) async throws(RBDError) {
         guard !info.header.snapshots.isEmpty else { return }
         try await ImageSnapshots(store).removeUnusedHiddenSnapshots(info.id, info.name)
@@ -149,6 +157,8 @@ package struct ImageRemover: Sendable {
             let cloned = Set(try await ImageClones(store).children(of: info).map(\.snap))
             left = try await snapshotsThatStay(
                 of: ImageInfo(name: info.name, id: info.id, header: header), cloned: cloned)
+            // The snapshots could not be removed.
+            if left.isEmpty, let rollback = UnfinishedRollback(of: info, in: store) { throw rollback.refusal }
         }
         guard left.isEmpty else { throw try await refusal(of: info, for: left) }
     }
@@ -157,7 +167,9 @@ package struct ImageRemover: Sendable {
     func snapshotsThatStay(of info: ImageInfo, cloned: Set<SnapID>) async throws(RBDError) -> [ImageSnapshot] {
         let scheduled = try await ScheduledSnapshots(store).scheduledSnapshots(of: info)
         let free = Set(scheduled.map(\.snapshot).filter { !$0.isProtected }.map(\.id))
-        return info.header.snapshots.filter { cloned.contains($0.id) || !free.contains($0.id) && $0.service == nil }
+        return info.header.snapshots.filter {
+            cloned.contains($0.id) || !free.contains($0.id) && $0.service == nil && !$0.isHidden
+        }
     }
 
     /// Why an image with these snapshots is not removed.

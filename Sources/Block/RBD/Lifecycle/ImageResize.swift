@@ -35,14 +35,14 @@ package struct ImageResize: Sendable {
     /// Only one command at a time does this (see `ChangeLease`). Another is refused with EBUSY. A crash leaves the old
     /// size or the new one, and at most something to trim. The repeated command completes it.
     @discardableResult
-    package func run() async throws(RBDError) -> ImageInfo {
+    package func run(keeping term: UndoTerm? = nil) async throws(RBDError) -> ImageInfo {
         try SizeText.checkImageSize(size)
         let seen = try await store.info(name)
         try requireShrinkAllowed(seen)
         // Shrinking takes as long as there is data to remove, and so does finishing an interrupted shrink.
         let isQuick = size >= seen.header.size && !seen.header.isShrinking
         return try await store.withLease(on: seen, pausing: isQuick) { lease throws(RBDError) in
-            let info = try await run(under: lease)
+            let info = try await run(under: lease, term.map { UndoKeeper(store, $0) })
             try await lease.end(after: [.removeOmap(keys: [ImageNaming.shrinking])])
             try await store.requireWithVote(.write, on: info)
             progress?(1, 1)
@@ -57,13 +57,17 @@ package struct ImageResize: Sendable {
                 + "if you mean it")
     }
 
-    private func run(under lease: ChangeLease) async throws(RBDError) -> ImageInfo {
+    private func run(under lease: ChangeLease, _ keeper: UndoKeeper?) async throws(RBDError) -> ImageInfo {
         // The size may have changed before the command had the lease.
         var info = try await store.info(name)
         let (old, parent) = (info.header.size, info.header.parent)
         guard info.id == lease.id else { throw .contended(store.displayName(name)) }
         try requireShrinkAllowed(info)
+        var kept: UndoRecord?
         if size < old {
+            // Writers learn of the hidden snapshot together with the new size.
+            kept = try await keeper?.keepState(.shrink, of: name, [(info, lease)])
+            if kept != nil { info = try await store.reload(info) }
             try await CloneFlattener(store).copyUpBeforeShrinking(to: size, of: info, lease)
             try await setSize(size, isShrinking: true, &info, lease)
         }
@@ -78,6 +82,7 @@ package struct ImageResize: Sendable {
             if size < old {
                 info.header.parent = parent
                 try? await setSize(old, isShrinking: info.header.isShrinking, &info, lease)
+                if let kept { try? await UndoReaper(store).free(kept) }
                 _ = try? await clients.notifyHeaderChanged(of: info)
             }
             throw error

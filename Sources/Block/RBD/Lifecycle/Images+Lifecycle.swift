@@ -13,6 +13,7 @@ extension Images {
     /// when the image is open somewhere, ENOENT when it does not exist. The remains of an interrupted creation or removal
     /// are removed, too.
     public func remove(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
+        if try await UndoKeeper.current(for: store)?.keepImage(name) == true { return progress?(1, 1) ?? () }
         guard let parent = try await ImageRemover(store).remove(name, progress: progress) else { return }
         // The image is gone in any case, and the next purge frees what is left.
         try? await DeletedParents(store).reclaim(from: parent)
@@ -38,6 +39,7 @@ extension Images {
     public func resize(
         _ name: Name, to size: ByteCount, allowShrink: Bool = false, progress: Progress? = nil
     ) async throws(RBDError) -> ImageInfo {
-        try await ImageResize(of: name, in: store, to: size, allowShrink: allowShrink, progress: progress).run()
+        try await ImageResize(of: name, in: store, to: size, allowShrink: allowShrink, progress: progress)
+            .run(keeping: allowShrink ? UndoTerm.current(for: store) : nil)
     }
 }

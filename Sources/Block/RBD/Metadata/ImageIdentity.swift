@@ -68,7 +68,7 @@ public struct ImageIdentity: Hashable, Sendable, CustomStringConvertible {
         for _ in 0...ImageLimits.maxMigrationHops {
             guard let pool = map.pools[at.pool]?.name else {
                 // The pool's records of migrated images were deleted with it, so search the other pools.
-                guard let place = try await findMovedImage(in: map.pools.values.map(\.name), of: cluster) else {
+                guard let place = try await findMovedImage(in: map.namedPools.map(\.name), of: cluster) else {
                     return nil
                 }
                 at = place

@@ -49,7 +49,7 @@ package enum ImageLosses {
             let steps: [ObjectOperation] = .swap(
                 ImageNaming.lostRanges, from: info.header.lostRanges?.encoded, to: lost.encoded, after: [.assertExists])
             guard try await there.performGuarded(steps, on: info.headerObject, info.name) else { continue }
-            let clones = try await ImageClones(there).children(of: info).map {
+            let clones = try await ImageClones(there).clones(of: info.id, info.name, at: nil).children.map {
                 ImagePlace(pool: $0.pool, namespace: $0.namespace, id: $0.id)
             }
             _ = try await clones.concurrentMap { clone throws(RBDError) in

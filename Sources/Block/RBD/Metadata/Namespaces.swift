@@ -53,20 +53,33 @@ public struct Namespaces: Sendable {
         try await inner.perform(
             [.create(exclusive: false), .setOmap(entries: [KeyValue(ImageNaming.closed, Bytes("1"))])],
             on: ImageNaming.directory, "")
-        let (images, trash) = (try await inner.list().count, try await ImageTrash(inner).listEntries().count)
-        guard images == 0, trash == 0 else {
+        do throws(RBDError) {
+            let kept = try await UndoIndex(inner).records()
+            try await requireEmpty(name, inner, but: kept.count(where: \.isInTrash))
+            if !kept.isEmpty {
+                try await UndoReaper(inner).freeAll()
+                try await requireEmpty(name, inner, but: 0)
+            }
+        } catch {
+            guard error.errno == Errno.busy else { throw error }
             _ = try await inner.performGuarded(
                 [.removeOmap(keys: [ImageNaming.closed])], on: ImageNaming.directory, "")
-            let left = images > 0 ? "\(images) images" : "\(trash) images in the trash"
-            throw RBDError(
-                errno: Errno.busy,
-                "namespace '\(pool.name)/\(ImageSpec.displayName(name))' has \(left): remove them first")
+            throw error
         }
         for object in [ImageNaming.trash, ImageNaming.schedules, ImageNaming.poolSettings, ImageGroups.directory] {
             try await inner.removeObject(object, "")
         }
         _ = try await store.performGuarded(
             [.assertExists, .removeOmap(keys: [ImageNaming.nameKey(name)])], on: ImageNaming.namespaces, name)
+    }
+
+    /// `kept` is the number of images in the trash that belong to `nacre undo`.
+    private func requireEmpty(_ name: Name, _ inner: ImageStore, but kept: Int) async throws(RBDError) {
+        let (images, trash) = (try await inner.list().count, try await ImageTrash(inner).listEntries().count - kept)
+        guard images > 0 || trash > 0 else { return }
+        let left = images > 0 ? "\(images) images" : "\(trash) images in the trash"
+        throw RBDError(
+            errno: Errno.busy, "namespace '\(pool.name)/\(ImageSpec.displayName(name))' has \(left): remove them first")
     }
 }
 

@@ -133,6 +133,7 @@ public struct ImageMover: Sendable {
                 "image '\(store.displayName(info.name))' is in use by \(user.name), and Ceph's clients cannot "
                     + "follow a migration: close it there first")
         }
+        if try await ImageClones(store).children(of: info).isEmpty { try await KeptClones(store).giveUp(of: info) }
         let clones = try await ImageClones(store).clones(of: info.id, info.name, at: nil)
         guard clones.children.isEmpty else {
             throw RBDError(

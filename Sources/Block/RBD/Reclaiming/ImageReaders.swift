@@ -9,7 +9,7 @@ import Wire
 /// only its clones read its hidden snapshots. Such a snapshot gets no new clones, and a clone loses blocks of its own
 /// only by a rollback to one of its snapshots. So what nobody can read stays unreadable.
 ///
-/// Whatever cannot be found out counts as readable.
+/// What `nacre undo` can bring back counts as readable, and so does whatever cannot be found out.
 struct ImageReaders: Sendable {
     /// The images that were loaded before, so that a chain of ancestors reads each header once.
     typealias Cache = [ImagePlace: ImageReaders]
@@ -60,11 +60,12 @@ struct ImageReaders: Sendable {
 
     private mutating func loadClones(_ cache: inout Cache) async throws(RBDError) {
         for snapshot in info.header.snapshots { addToDigest(snapshot.encoded) }
-        let removed = info.header.snapshots.filter { $0.isHidden || $0.isBeingRemoved }
+        let removed = info.header.snapshots.filter { $0.isHidden && !$0.isKept || $0.isBeingRemoved }
         guard !removed.isEmpty else { return }
         var found = Dictionary(uniqueKeysWithValues: removed.map { ($0.id, [ImageReaders]()) })
         do throws(RBDError) {
-            for child in try await ImageClones(store).children(of: info) where found[child.snap] != nil {
+            for child in try await ImageClones(store).clones(of: info.id, info.name, at: nil).children
+            where found[child.snap] != nil {
                 let there = try await store.neighbour(child.pool, child.namespace, for: child.id)
                 guard let clone = try await Self.load(child.id, Name(child.id), in: there, &cache) else { continue }
                 found[child.snap]?.append(clone)

@@ -98,12 +98,12 @@ package struct ScheduledSnapshots: Sendable {
         }
     }
 
-    /// Removes the snapshots of schedules and services from an image that is being removed. Throws ENOTEMPTY if it
-    /// still has snapshots then.
+    /// Removes the snapshots of schedules and services, and the hidden ones, from an image that is being removed.
+    /// Throws ENOTEMPTY if it still has snapshots then.
     func removeScheduledSnapshots(ofID id: String, _ name: Name) async throws(RBDError) {
         guard let info = try await store.info(withID: id, name) else { return }
         let scheduled = try await scheduledSnapshots(of: info).map(\.snapshot)
-        for snapshot in scheduled + info.header.snapshots.filter({ $0.service != nil }) {
+        for snapshot in scheduled + info.header.snapshots.filter({ $0.service != nil || $0.isHidden }) {
             try await ImageSnapshots(store).deleteSnapshot(snapshot, info, evenIfCloned: false)
         }
         try await ImageRemover(store).requireNoSnapshots(of: info)

@@ -165,6 +165,14 @@ public struct SnapshotSchedules: Sendable {
         }
     }
 
+    private func isKeptForUndo(_ target: Target) async throws(RBDError) -> Bool {
+        switch target {
+        case .allImages: false
+        case .group(let id): try await UndoIndex(store).records().contains { $0.group == id }
+        case .image(let id): try await UndoIndex(store).record(id) != nil
+        }
+    }
+
     private func resolveTarget(_ subject: SnapshotSchedule.Subject) async throws(RBDError) -> Target {
         switch subject {
         case .place: .allImages
@@ -317,6 +325,8 @@ public struct SnapshotSchedules: Sendable {
         }
         do throws(RBDError) {
             guard try await subject(of: entry.target) != nil else {
+                // `nacre undo` brings an image or a group back with its schedule.
+                if try await isKeptForUndo(entry.target) { return JobResult() }
                 try await store.perform([.removeOmap(keys: [entry.stored.key])], on: ImageNaming.schedules, "")
                 return JobResult()
             }

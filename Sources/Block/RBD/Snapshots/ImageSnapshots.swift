@@ -63,7 +63,7 @@ package struct ImageSnapshots: Sendable {
                 "snapshot '\(store.displayName(info.name, at: snapshotName))' already exists: choose another name or "
                     + "remove it first")
         }
-        let own = info.header.snapshots.count { !$0.isTemporary }
+        let own = info.header.snapshots.count { !$0.isTemporary && !$0.isKept }
         if let limit = info.header.snapshotLimit, own >= limit, store.actor != .migration,
             ImageSnapshot.creatorCookie(snapshotName) == nil
         {
@@ -72,28 +72,45 @@ package struct ImageSnapshots: Sendable {
                 "image '\(store.displayName(info.name))' may have \(limit) snapshots: remove some, or raise the limit with 'snap limit set'"
             )
         }
-        guard info.header.snapshots.count < SnapLimits.contextSnaps else {
-            throw RBDError(
-                errno: Errno.noSpace,
-                "image '\(store.displayName(info.name))' has \(SnapLimits.contextSnaps) snapshots, the limit: remove some"
-            )
+        guard info.header.snapshots.count(where: { !$0.isKept }) < SnapLimits.contextSnaps else {
+            throw tooManySnapshots(info)
         }
     }
 
-    /// Allocates a snapshot id and adds the snapshot to the header.
+    private func tooManySnapshots(_ info: ImageInfo) -> RBDError {
+        RBDError(
+            errno: Errno.noSpace,
+            "image '\(store.displayName(info.name))' has \(SnapLimits.contextSnaps) snapshots, the limit: remove some")
+    }
+
+    /// Gives up the oldest snapshot that only `nacre undo` needs, if the header has no room for another.
+    private func makeRoom(in info: ImageInfo) async throws(RBDError) {
+        guard info.header.snapshots.count >= SnapLimits.contextSnaps else { return }
+        for snapshot in info.header.snapshots where snapshot.isKept {
+            if try await !ImageClones(store).hasClones(info.id, at: snapshot.id) {
+                return try await deleteSnapshot(snapshot, info)
+            }
+        }
+        throw tooManySnapshots(info)
+    }
+
+    /// Allocates a snapshot id and adds the snapshot to the header. One that is kept for `nacre undo` is hidden from
+    /// the start, and needs neither free space nor room within the image's limit.
     func addSnapshotToHeader(
         _ snapshotName: Name, _ seen: ImageInfo, _ lease: ChangeLease, by schedule: ScheduledMark? = nil,
-        with more: [ObjectOperation] = []
+        keptFor undoID: String? = nil, with more: [ObjectOperation] = []
     ) async throws(RBDError) -> ImageSnapshot {
         // While this command has the lease, no other one changes the snapshots or the size.
         let info = try await store.reload(seen)
         if let rollback = UnfinishedRollback(of: info, in: store) { throw rollback.refusal }
-        try requireCanAdd(snapshotName, info)
+        if undoID == nil { try requireCanAdd(snapshotName, info) }
+        try await makeRoom(in: info)
         let data = try await store.usingDataPool(info.header, info.name).pool
         let id: SnapID
         do { id = try await data.createSnapshot() } catch { throw RBDError(error, store.displayName(info.name)) }
         var snapshot = ImageSnapshot(id: id, name: snapshotName, size: info.header.size, created: store.now())
         snapshot.parent = info.header.parent
+        if let undoID { snapshot.keep(for: undoID) }
         let mark = schedule.map { KeyValue(ImageNaming.scheduledKey(id), $0.encoded) }
         let steps: [ObjectOperation] = [
             .assertExists, lease.guardStep, .compareOmap(key: ImageNaming.removing, expected: nil),
@@ -111,7 +128,7 @@ package struct ImageSnapshots: Sendable {
             // Refuse the snapshot if the pool is full: later writes need space for copy-on-write.
             try await store.performUncontended(
                 steps + UnformattedMark.steps(recording: info.header, at: id) + more, on: info.headerObject, info.name,
-                needsCapacity: true)
+                needsCapacity: undoID == nil)
         } catch {
             // If there was no reply, the snapshot may still get into the header, so its id is freed only after these
             // errors.
@@ -124,9 +141,11 @@ package struct ImageSnapshots: Sendable {
     // MARK: Removing
 
     /// Removes a snapshot of an image that was already looked up, perhaps in the trash.
-    package func removeSnapshot(_ snapshot: ImageSnapshot, of info: ImageInfo) async throws(RBDError) {
+    package func removeSnapshot(_ snapshot: ImageSnapshot, of info: ImageInfo, keeping term: UndoTerm? = nil)
+        async throws(RBDError)
+    {
         if snapshot.service == .mirror { try store.require(.removeMirrorSnapshot, on: info, snapshot: snapshot.name) }
-        try await deleteSnapshot(snapshot, info)
+        try await deleteOrKeep(snapshot, info, term)
         // A client that misses the notification sees the change at its next watch renewal.
         _ = try? await clients.notifyHeaderChanged(of: info)
     }
@@ -141,6 +160,11 @@ package struct ImageSnapshots: Sendable {
         }
         try store.requirePinned(snapshot, of: info)
         return snapshot
+    }
+
+    private func deleteOrKeep(_ snapshot: ImageSnapshot, _ info: ImageInfo, _ term: UndoTerm?) async throws(RBDError) {
+        if let term, try await UndoKeeper(store, term).keep(snapshot, of: info) { return }
+        try await deleteSnapshot(snapshot, info)
     }
 
     func requireRemovable(_ snapshot: ImageSnapshot, of info: ImageInfo) throws(RBDError) {
@@ -185,11 +209,11 @@ package struct ImageSnapshots: Sendable {
     }
 
     /// Removes the unprotected snapshots of an image that was already looked up, perhaps in the trash.
-    func purgeSnapshots(of info: ImageInfo, progress: Progress? = nil) async throws(RBDError) {
+    func purgeSnapshots(of info: ImageInfo, keeping term: UndoTerm?, progress: Progress? = nil) async throws(RBDError) {
         try await removeStaleCopySnapshots(of: info)
         let snapshots = info.header.visibleSnapshots
         for (index, snapshot) in snapshots.enumerated() where !snapshot.isProtected {
-            try await deleteSnapshot(snapshot, info)
+            try await deleteOrKeep(snapshot, info, term)
             progress?(UInt64(index + 1), UInt64(snapshots.count) + 1)
         }
         _ = try? await clients.notifyHeaderChanged(of: info)
@@ -280,7 +304,7 @@ package struct ImageSnapshots: Sendable {
     /// Limits how many snapshots an image may have; nil removes the limit.
     func limitSnapshots(of name: Name, to limit: UInt64?) async throws(RBDError) {
         let info = try await store.info(name)
-        let count = info.header.snapshots.count { $0.service == nil }
+        let count = info.header.snapshots.count { $0.service == nil && !$0.isKept }
         if let limit, limit < count {
             throw RBDError(
                 errno: Errno.range,
@@ -299,16 +323,18 @@ package struct ImageSnapshots: Sendable {
     /// Removes the snapshots of an image that were kept for clones that do not exist any more, or `only` one.
     func removeUnusedHiddenSnapshots(_ id: String, _ name: Name, only: SnapID? = nil) async throws(RBDError) {
         guard let info = try await store.info(withID: id, name), !info.header.isBeingRemoved else { return }
-        for snapshot in info.header.snapshots where snapshot.isHidden && snapshot.id == only ?? snapshot.id {
+        for snapshot in info.header.snapshots where snapshot.isHidden && !snapshot.isKept {
+            guard snapshot.id == only ?? snapshot.id else { continue }
             try await deleteSnapshot(snapshot, info)
         }
     }
 
-    /// Hides a snapshot that clones need. Its name becomes free, and its data stays until the last clone is gone.
-    private func hide(_ snapshot: ImageSnapshot, _ info: ImageInfo) async throws(RBDError) {
-        guard !snapshot.isHidden else { return }
+    /// Hides a snapshot that clones or an entry of `nacre undo` need. Its name becomes free, and its data stays until
+    /// the last of them is gone.
+    func hide(_ snapshot: ImageSnapshot, _ info: ImageInfo, keptFor undoID: String? = nil) async throws(RBDError) {
+        guard !snapshot.isHidden || snapshot.isKept else { return }
         var hidden = snapshot
-        hidden.hide()
+        if let undoID { hidden.keep(for: undoID) } else { hidden.hide() }
         let key = ImageNaming.snapshotKey(snapshot.id)
         let steps: [ObjectOperation] = [
             .compareOmap(key: key, expected: snapshot.encoded),

@@ -16,7 +16,8 @@ extension Images {
     public func rollBack(
         _ name: Name, to snapshotName: Name, progress: Progress? = nil
     ) async throws(RBDError) -> (before: ByteCount, after: ByteCount) {
-        try await SnapshotRollback(of: name, in: store, to: snapshotName, progress: progress).run()
+        try await SnapshotRollback(of: name, in: store, to: snapshotName, progress: progress)
+            .run(keeping: UndoTerm.current(for: store))
     }
 
     /// The snapshots of an image, the oldest first.
@@ -52,7 +53,7 @@ extension Images {
 
     /// Removes a snapshot of an image that was already looked up, perhaps in the trash.
     public func removeSnapshot(_ snapshot: ImageSnapshot, of info: ImageInfo) async throws(RBDError) {
-        try await ImageSnapshots(store).removeSnapshot(snapshot, of: info)
+        try await ImageSnapshots(store).removeSnapshot(snapshot, of: info, keeping: UndoTerm.current(for: store))
     }
 
     /// The snapshot of this name. Throws ENOENT when there is none.
@@ -67,7 +68,8 @@ extension Images {
 
     /// Removes the unprotected snapshots of an image that was already looked up, perhaps in the trash.
     public func purgeSnapshots(of info: ImageInfo, progress: Progress? = nil) async throws(RBDError) {
-        try await ImageSnapshots(store).purgeSnapshots(of: info, progress: progress)
+        try await ImageSnapshots(store).purgeSnapshots(
+            of: info, keeping: UndoTerm.current(for: store), progress: progress)
     }
 
     /// Protects a snapshot against removal, or ends the protection. Throws EBUSY (if it is protected already) or EINVAL

@@ -19,18 +19,33 @@ package struct SnapshotRollback: Sendable {
     }
 
     /// Restores an image to its state at a snapshot, including its size, and returns the sizes before and after.
+    /// With `toKept`, the snapshot is a hidden one of `nacre undo`. With a term, the present state is kept.
     @discardableResult
-    package func run() async throws(RBDError) -> (before: ByteCount, after: ByteCount) {
+    package func run(toKept: Bool = false, keeping term: UndoTerm? = nil) async throws(RBDError) -> (
+        before: ByteCount, after: ByteCount
+    ) {
         let seen = try await store.info(name)
-        let wanted = try ImageSnapshots(store).find(snapshotName, seen)
+        let wanted = try findSnapshot(of: seen, isKept: toKept)
         try await clients.refreshClients(of: seen)
         return try await store.withLease(on: seen) { lease throws(RBDError) in
-            let info = try await store.reload(seen)
-            let snapshot = try ImageSnapshots(store).find(snapshotName, info)
+            var info = try await store.reload(seen)
+            let snapshot = try findSnapshot(of: info, isKept: toKept)
             guard snapshot.id == wanted.id else { throw .replaced("\(store.displayName(name))@\(snapshotName)") }
             try AttachmentRegistry(store).requireNoNVMeHost(of: info)
+            var kept: UndoRecord?
+            if let term {
+                try await clients.requireNoWatchers(info.id, name, but: lease.cookie)
+                kept = try await UndoKeeper(store, term).keepState(
+                    .rollback, of: name, [(info, lease)], before: snapshotName)
+                info = try await store.reload(seen)
+            }
             try await RollbackIndex(store).add(info, lease)
-            try await beginRollback(to: snapshot, info, lease)
+            do throws(RBDError) { try await beginRollback(to: snapshot, info, lease) } catch {
+                if let kept, [Errno.busy, Errno.noEntry].contains(error.errno) {
+                    try? await UndoReaper(store).free(kept)
+                }
+                throw error
+            }
             // The image cannot be opened now.
             try await clients.blocklist(try await clients.openHandles(of: info), of: info, for: lease)
             try await rollObjectsBack(to: snapshot, info, lease)
@@ -47,6 +62,14 @@ package struct SnapshotRollback: Sendable {
             progress?(1, 1)
             return (info.header.size, snapshot.size)
         }
+    }
+
+    private func findSnapshot(of info: ImageInfo, isKept: Bool) throws(RBDError) -> ImageSnapshot {
+        guard isKept else { return try ImageSnapshots(store).find(snapshotName, info) }
+        guard let snapshot = info.header.snapshots.first(where: { $0.name == snapshotName }) else {
+            throw .contended(store.displayName(name))
+        }
+        return snapshot
     }
 
     /// Sets the mark, in a request that also checks that only this command watches the image. A client that opens an

@@ -26,6 +26,11 @@ package struct ImageTrash: Sendable {
 
     /// Moves an image that was already looked up. Throws EBUSY if its attachments have changed since.
     package func moveToTrash(_ info: ImageInfo, as entry: TrashEntry) async throws(RBDError) {
+        try await takeName(of: info, entry: KeyValue(ImageNaming.idKey(info.id), entry.encoded))
+    }
+
+    /// The steps of `moveToTrash`. `entry` is what the image can be found by afterwards.
+    func takeName(of info: ImageInfo, entry: KeyValue) async throws(RBDError) {
         let name = info.name
         try await store.require(.moveToTrash, on: ImageGroups(store).leaveGroupIfRemoved(info))
         try AttachmentRegistry(store).requireDetached(info.header, name)
@@ -38,10 +43,7 @@ package struct ImageTrash: Sendable {
             try await ImageNames(store).requireSameName(info.id, name, ImageNaming.trashed)
             try await ImageNames(store).setRenameMark(name, of: info.id)
             try await store.perform(
-                [
-                    .create(exclusive: false),
-                    .setOmap(entries: [KeyValue(ImageNaming.idKey(info.id), entry.encoded)]),
-                ], on: ImageNaming.trash, name)
+                [.create(exclusive: false), .setOmap(entries: [entry])], on: ImageNaming.trash, name)
             try await lease.renewIfDue()
             let steps: [ObjectOperation] = [
                 .compareOmap(key: ImageNaming.idKey(info.id), expected: ImageNaming.string(name)),
@@ -112,14 +114,7 @@ package struct ImageTrash: Sendable {
             do throws(RBDError) {
                 // Ceph's `rbd` does not take the lease before it removes an image.
                 try await setTrashState(.restoring, of: id, entry)
-                // A name that an interrupted command has given to the image.
-                let old = try await store.name(of: id)
-                if let old, old != name { try await ImageNames(store).setRenameMark(old, of: id) }
-                try await ImageNames(store).reserveName(name, for: id)
-                if old != name { try await ImageNames(store).renameInDirectory(name, of: id, instead: old) }
-                try await ImageNames(store).clearRenameMark(name, of: id)
-                if let old, old != name { try await FormerNames(store).removeName(old, of: id) }
-                try await lease.end(after: [.removeOmap(keys: [ImageNaming.trashed])])
+                try await giveName(name, to: id, lease)
             } catch {
                 var restoring = entry
                 restoring.state = .restoring
@@ -130,8 +125,22 @@ package struct ImageTrash: Sendable {
         try await removeTrashEntry(id, name)
     }
 
-    /// Removes an image from the trash with all its data.
-    func removeFromTrash(_ id: String, isForced: Bool = false, progress: Progress? = nil) async throws(RBDError) {
+    /// Reverses `takeName`, and ends the lease.
+    func giveName(_ name: Name, to id: String, _ lease: ChangeLease) async throws(RBDError) {
+        // A name that an interrupted command has given to the image.
+        let old = try await store.name(of: id)
+        if let old, old != name { try await ImageNames(store).setRenameMark(old, of: id) }
+        try await ImageNames(store).reserveName(name, for: id)
+        if old != name { try await ImageNames(store).renameInDirectory(name, of: id, instead: old) }
+        try await ImageNames(store).clearRenameMark(name, of: id)
+        if let old, old != name { try await FormerNames(store).removeName(old, of: id) }
+        try await lease.end(after: [.removeOmap(keys: [ImageNaming.trashed])])
+    }
+
+    /// Removes an image from the trash with all its data, or hands it to `keeper`.
+    func removeFromTrash(_ id: String, isForced: Bool = false, keeper: UndoKeeper? = nil, progress: Progress? = nil)
+        async throws(RBDError)
+    {
         let entry = try await trashEntry(id)
         if !isForced { try requireExpired(entry, id) }
         if let header = try await store.header(of: id, entry.name), !header.isBeingRemoved,
@@ -148,6 +157,11 @@ package struct ImageTrash: Sendable {
             )
         }
         do throws(RBDError) {
+            if try await keeper?.keepTrashedImage(id, entry) == true { return progress?(1, 1) ?? () }
+            // A deleted parent also stays for what `nacre undo` can bring back.
+            if entry.isKeptForDependents, try await isNeededForUndo(id, entry.name) {
+                throw RBDError(errno: Errno.notEmpty, "")
+            }
             // A command that restores the image watches it, and changes the entry first.
             try await ImageRemover(store).removeContent(
                 of: ImageStore.NameClaim(id: id, isCreating: false), entry.name, progress,
@@ -182,6 +196,15 @@ package struct ImageTrash: Sendable {
         )
     }
 
+    private func isNeededForUndo(_ id: String, _ name: Name) async throws(RBDError) -> Bool {
+        guard let header = try await store.header(of: id, name), !header.snapshots.isEmpty, !header.isBeingRemoved
+        else {
+            return false
+        }
+        if header.snapshots.contains(where: \.isKept) { return true }
+        return try await ImageClones(store).hasClones(id, at: nil)
+    }
+
     /// Removes an image that was kept for its dependents, if none is left. Scheduled snapshots do not count.
     func removeIfUnneeded(_ id: String) async throws(RBDError) {
         guard let entry = try await findEntry(id), entry.isKeptForDependents, entry.state != .restoring,
@@ -197,7 +220,7 @@ package struct ImageTrash: Sendable {
                 }
                 // The removal would find this too, but only after it has read the header of every clone.
                 let left = try await store.header(of: id, entry.name)?.snapshots ?? []
-                guard left.allSatisfy({ $0.isHidden || $0.isTemporary }),
+                guard left.allSatisfy({ $0.isHidden && !$0.isKept || $0.isTemporary }),
                     try await !ImageClones(store).hasClones(id, at: nil)
                 else { return }
             }
@@ -236,8 +259,10 @@ package struct ImageTrash: Sendable {
     /// Removes these images from the trash. Returns the errors for images that cannot be removed. Those that are
     /// kept for their dependents stay without an error, and lose the data that nobody can read.
     package func purge(
-        _ selected: [(id: String, entry: TrashEntry)], isForced: Bool = true, progress: Progress? = nil
+        _ selected: [(id: String, entry: TrashEntry)], isForced: Bool = true, keeping term: UndoTerm? = nil,
+        progress: Progress? = nil
     ) async -> [RBDError] {
+        let keeper = term.map { UndoKeeper(store, $0) }
         var (left, failures) = (selected, [RBDError]())
         var (removed, before) = (0, -1)
         // An image can be removed only after its clones, which may come later in the list. So retry the failed images
@@ -251,7 +276,7 @@ package struct ImageTrash: Sendable {
                     if image.entry.isKeptForDependents {
                         try await removeIfUnneeded(image.id)
                     } else {
-                        try await removeFromTrash(image.id, isForced: isForced)
+                        try await removeFromTrash(image.id, isForced: isForced, keeper: keeper)
                     }
                     removed += 1
                     progress?(UInt64(removed), UInt64(selected.count) + 1)

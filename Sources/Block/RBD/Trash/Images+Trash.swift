@@ -28,7 +28,8 @@ extension Images {
     /// Removes an image from the trash with all its data. Throws EPERM if it must be kept longer, unless `isForced`.
     public func removeFromTrash(_ id: String, isForced: Bool = false, progress: Progress? = nil) async throws(RBDError)
     {
-        try await ImageTrash(store).removeFromTrash(id, isForced: isForced, progress: progress)
+        try await ImageTrash(store).removeFromTrash(
+            id, isForced: isForced, keeper: UndoKeeper.current(for: store), progress: progress)
     }
 
     /// Removes these images from the trash. Returns the errors for images that cannot be removed. With `isForced`, also
@@ -36,7 +37,9 @@ extension Images {
     public func purge(
         _ selected: [(id: String, entry: TrashEntry)], isForced: Bool = true, progress: Progress? = nil
     ) async -> [RBDError] {
-        await ImageTrash(store).purge(selected, isForced: isForced, progress: progress)
+        let term: UndoTerm?
+        do throws(RBDError) { term = try await UndoTerm.current(for: store) } catch { return [error] }
+        return await ImageTrash(store).purge(selected, isForced: isForced, keeping: term, progress: progress)
     }
 
     /// The schedules by which this trash is purged, the shortest first.

@@ -38,7 +38,7 @@ public struct CephOSDMap {
     }
 
     private func encodeForClients(into w: inout ByteWriter) {
-        let pools = map.poolsInOrder
+        let pools = map.namedPools
         w.writeCeph(map.cluster)
         w.writeU32(map.epoch.rawValue)
         w.writeZeros(16)

@@ -8,6 +8,7 @@ extension DaemonOption {
         case size
         case decimal
         case logLevel
+        case duration
 
         /// The accepted values, in words.
         var description: String {
@@ -15,6 +16,7 @@ extension DaemonOption {
             case .size: "a number of bytes, with K, M, G or T for powers of 1024"
             case .decimal: "a number such as 2 or 0.5"
             case .logLevel: "a level such as 20, or two such as 1/5"
+            case .duration: "seconds, or a time such as 30m, 12h, 1d or 2w, up to 365d"
             }
         }
 
@@ -27,6 +29,7 @@ extension DaemonOption {
                 return rest.isEmpty || rest == "B" || units.contains(String(rest))
             case .decimal: return rest.isEmpty || (rest.first == "." && Double(value) != nil)
             case .logLevel: return rest.isEmpty || (rest.first == "/" && UInt8(rest.dropFirst()) != nil)
+            case .duration: return DaemonOption.seconds(value) != nil
             }
         }
     }

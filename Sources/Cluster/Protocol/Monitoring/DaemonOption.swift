@@ -61,7 +61,7 @@ public struct DaemonOption: Hashable, Sendable {
     }
 
     /// True for an option that must be the same for all daemons and clients.
-    package var isGlobal: Bool { name == Self.deadHostTimeout.name }
+    package var isGlobal: Bool { name == Self.deadHostTimeout.name || name == Self.undoPeriod.name }
 
     /// The options that daemons or clients of one kind use; all options for nil.
     package static func used(by owner: Owner?) -> [DaemonOption] {
@@ -113,6 +113,16 @@ public struct DaemonOption: Hashable, Sendable {
             }
         default: value
         }
+    }
+
+    /// Parses seconds, or a time such as `1d`. Nil if it is longer than a year.
+    package static func seconds(_ text: String) -> UInt64? {
+        let factors: [Substring: UInt64] = ["": 1, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 7 * 86400]
+        let digits = text.prefix { $0.isASCII && $0.isNumber }
+        guard let number = UInt64(digits), let factor = factors[text.dropFirst(digits.count)],
+            number <= longest / factor
+        else { return nil }
+        return number * factor
     }
 
     /// Parses a whole number with an optional suffix such as K or M.
@@ -238,6 +248,17 @@ extension DaemonOption {
     /// Whether pools can be deleted.
     public static let allowsPoolDeletion = DaemonOption(
         .monitors, "mon_allow_pool_delete", .flag, standard: "true", "Pools can be deleted.")
+    /// How long removed things can be brought back.
+    package static let undoPeriod = {
+        var option = DaemonOption(
+            .monitors, "undo_period", .text, standard: "0",
+            "How long `nacre undo` keeps what commands remove or overwrite; 0 for not at all. Set it for global.")
+        option.syntax = .duration
+        return option.requiring(.undo)
+    }()
+    /// While `undo_period` is set, Ceph's clients move removed images to the trash with this many seconds until they
+    /// expire. No user chooses this time, so it tells these images from users' own trash.
+    package static let undoMarkSeconds: UInt32 = 1_111_111_111
     /// Whether pools can have a single copy.
     public static let allowsSingleCopies = DaemonOption(
         .monitors, "mon_allow_pool_size_one", .flag, standard: "true",
@@ -360,6 +381,6 @@ extension DaemonOption {
             allowsPoolDeletion, allowsSingleCopies, poolSize, poolGroups, diskWarning,
             gatewayGrace, metrics, localReads, cephClients, scrubBeginHour, scrubEndHour, scrubBeginDay, scrubEndDay,
             autoRepair, autoscaleMode, targetPGsPerOSD, rebalanceInterval, encryptDisks, clusterName,
-            anonymousAccess, lifecycleDay, parentCacheSize, compressionDelay,
+            anonymousAccess, lifecycleDay, parentCacheSize, compressionDelay, undoPeriod,
         ] + rates).sorted { $0.name < $1.name }
 }

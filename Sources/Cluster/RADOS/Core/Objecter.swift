@@ -165,9 +165,8 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     /// The slot of a pool; nil when the current map has no such pool. Only after the first map has arrived.
     public func open(_ id: PoolID) -> PoolSlot? {
         guard let map else { preconditionFailure("pool \(id) opened before the first map") }
-        if let index = pools.firstIndex(where: { $0.id == id }) {
-            return pools[index].pool == nil ? nil : PoolSlot(index: index)
-        }
+        // A pool whose deletion was undone gets a new slot, so its earlier users stay cut off.
+        if let index = pools.firstIndex(where: { $0.id == id && $0.pool != nil }) { return PoolSlot(index: index) }
         guard let pool = map.pool(id) else { return nil }
         pools.append(
             PoolState(id: id, pool: pool, pgs: ContiguousArray(repeating: PG(), count: Int(pool.groupCount))))

@@ -141,7 +141,7 @@ public final class Cluster: Sendable {
     }
 
     /// The pools, sorted by ID.
-    public func pools() async throws(RADOSError) -> [Pool] { try await map().poolsInOrder }
+    public func pools() async throws(RADOSError) -> [Pool] { try await map().namedPools }
 
     /// The pool with this name, accessed through a namespace if one is given: objects in a namespace have names of
     /// their own. Throws ENOENT when there is no such pool.

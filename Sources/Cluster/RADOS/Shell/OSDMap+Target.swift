@@ -3,7 +3,7 @@ import ClusterMap
 import Wire
 
 extension OSDMap: TargetMap {
-    public func pool(_ id: PoolID) -> Pool? { pools[id] }
+    public func pool(_ id: PoolID) -> Pool? { pools[id].flatMap { $0.isKept ? nil : $0 } }
 
     public func target(of pg: PGID) -> PGTarget {
         let placement = placement(of: pg)

@@ -46,3 +46,10 @@ extension RADOSPool {
         try await sibling(id, namespace: namespace)
     }
 }
+
+extension RADOSPool: KeptPoolSource {
+    package func isKept(_ pool: PoolID) async -> Bool {
+        let state = state
+        return (try? await loop.submit { state.value.map?.pools[pool]?.isKept }.get()) == true
+    }
+}

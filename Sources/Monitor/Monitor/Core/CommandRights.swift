@@ -17,6 +17,8 @@ struct CommandRights {
         }
         let command = CommandTable.fullCommand(request.words)
         if command == NVMeRequest.keys, records.mayServeNVMe(authenticatedPeer.entity) { return nil }
+        if command == UndoRequest.period { return nil }
+        if let denial = denial(toUndoWith: request, by: authenticatedPeer) { return denial }
         var rights: MonitorRights = .read
         if case .change = function, !request.isReport, command != AuditedStep.command { rights.insert(.write) }
         // These commands show or set secrets. Keys give access to everything, including encrypted disks.
@@ -65,6 +67,21 @@ struct CommandRights {
         )
     }
 
+    /// Only a key that could write to a pool brings it back. Reports on what is kept concern all pools.
+    private func denial(toUndoWith request: CommandRequest, by peer: AuthenticatedPeer) -> CommandFailure? {
+        guard request.words.first == "undo" else { return nil }
+        let (command, capabilities) = (CommandTable.fullCommand(request.words), records.capabilities(of: peer))
+        if request.isReport, !capabilities.rights(in: "").mayWriteAnyObject {
+            return CommandFailure(EACCES, "\(peer.entity) may not write to all pools")
+        }
+        guard [UndoRequest.restorePool, UndoRequest.forgetPool].contains(command),
+            let id = request.arguments["poolid"].flatMap({ Int64($0) }), let pool = map.pools[PoolID(id)],
+            let kept = records.keptPools(in: map).first(where: { $0.poolId == id }),
+            !capabilities.rights(in: kept.name, for: pool.application).mayWriteAnyObject
+        else { return nil }
+        return CommandFailure(EACCES, "\(peer.entity) may not write to pool '\(kept.name)'")
+    }
+
     /// In Ceph, the manager executes these commands. So clients such as ceph-csi have a `mgr` capability for them.
     private func mayManageFileSystems(_ peer: AuthenticatedPeer) -> Bool {
         guard let text = EntityName(peer.entity).flatMap({ records.entity($0) })?.capabilities["mgr"] else {
@@ -104,5 +121,8 @@ struct CommandRights {
 extension CommandRequest {
     /// True for the reports of gateways, and those of crashes. They need no write permission, because gateways' keys are
     /// only for images, and they are not audited.
-    var isReport: Bool { [["gateway", "report"], ScheduleReport.words, ["crash", "post"]].contains(words) }
+    var isReport: Bool {
+        [["gateway", "report"], ScheduleReport.words, ["crash", "post"]].contains(words)
+            || [UndoRequest.giveUp, UndoRequest.space].contains(words.joined(separator: " "))
+    }
 }

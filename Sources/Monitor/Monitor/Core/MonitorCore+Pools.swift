@@ -10,7 +10,7 @@ extension MonitorCore {
         for pool in map.poolsInOrder {
             let lacksSpace = pool.hasFileData && view.hasFullOSD
             guard pool.quota != nil || lacksSpace else { continue }
-            let (quota, contents) = (pool.quota ?? PoolQuota(), view.contents(of: pool))
+            let (quota, contents) = (pool.quota ?? PoolQuota(), view.contents(of: pool).withoutKept(in: pool, records))
             let isReached = lacksSpace || quota.isReached(by: contents)
             // While some PGs have not reported, it is not certain that there is space.
             guard isReached != quota.isReached, isReached || contents.isWhole else { continue }

@@ -34,6 +34,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
     var failureDetector: FailureDetector
     var pgs: PGTable
     var merges = MergeTracker()
+    private var keptPools = KeptPoolTracker()
     var health = HealthTracker()
     var level = LevelTracker()
     var conversion = ConversionTracker()
@@ -122,6 +123,8 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         case survivingRoom
         /// A call of the webhook has ended.
         case webhook(WebhookRecord)
+        /// Deleted pools have expired, or their space is needed.
+        case keptPools
         /// The sender is kept for the audit log, because its session may end first.
         case command(CommandRequest, SessionID, SessionTable.CommandKey, MonitorPeer)
     }
@@ -296,6 +299,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         for pool in poolsToSpread { enqueue(.spread(pool)) }
         if areServiceKeysDue { enqueue(.serviceKeys) }
         if journals.isDue(now: now) { enqueue(.journals) }
+        if keptPools.isDue(view) { enqueue(.keptPools) }
         grantPendingTickets()
         watchQuotas()
         resumeCommandsAwaitingCounts()
@@ -546,6 +550,9 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             return true
         case .webhook(let webhook):
             draft.update(webhook)
+            return true
+        case .keptPools:
+            keptPools.apply(to: &draft, view)
             return true
         case .hasNewKey(let name):
             draft.forgetFormerKey(of: name)

@@ -56,7 +56,7 @@ package struct PoolReference: CommandArguments {
             guard let pool, !pool.isEmpty else { throw .missing("pool") }
             return try map.existingPool(pool)
         }
-        guard let pool = map.pools[PoolID(id)] else {
+        guard let pool = map.pools[PoolID(id)], !pool.isKept else {
             throw CommandFailure(ENOENT, "pool \(id) does not exist any more")
         }
         return pool

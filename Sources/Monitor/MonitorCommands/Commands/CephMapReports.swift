@@ -26,7 +26,7 @@ enum CephMapReports {
             ),
             ("blocklist", blocklist(view, ofRanges: false, forCeph: isForCeph)),
             ("range_blocklist", blocklist(view, ofRanges: true, forCeph: isForCeph)),
-            ("pools", map.poolsInOrder.map { view.fields(of: $0, numberedAs: "pool") }),
+            ("pools", map.namedPools.map { view.fields(of: $0, numberedAs: "pool") }),
             ("osds", osds), ("osd_xinfo", map.osdsInOrder.map { extendedInfo(of: $0.id, $0.record) }),
             ("last_up_change", CephFields.time(view.records.time(of: .up))),
             ("last_in_change", CephFields.time(view.records.time(of: .in))),

@@ -37,6 +37,7 @@ enum ClientAccess {
     static func warnings(after: MapDraft, before: MapDraft, _ view: ClusterView) -> [String] {
         guard after.changes != before.changes else { return [] }
         let pools = before.map.poolsInOrder.compactMap { old in after.map.pools[old.id].map { (old: old, new: $0) } }
+            .filter { !$0.old.isKept && !$0.new.isKept }
         let changed = pools.filter { ($0.old.name, $0.old.application) != ($0.new.name, $0.new.application) }
         return Dictionary(grouping: view.clientsWithKeys(), by: \.entity).sorted { $0.key < $1.key }.compactMap {
             entity, clients in

@@ -196,7 +196,7 @@ enum ErasureProfileCommands {
     }
 
     private static func checkUnused(_ name: String, _ map: OSDMap, _ advice: String) throws(CommandFailure) {
-        guard let pool = map.poolsInOrder.first(where: { $0.erasure?.profile == Name(name) }) else { return }
+        guard let pool = map.namedPools.first(where: { $0.erasure?.profile == Name(name) }) else { return }
         throw CommandFailure(EBUSY, "pool '\(pool.name)' uses erasure code profile '\(name)': \(advice)")
     }
 }

@@ -248,7 +248,7 @@ enum OSDCommands {
             epoch: view.map.epoch.rawValue, fsid: view.map.cluster.description,
             flags: view.map.flags.words.joined(separator: ","), flagsSet: view.map.flags.words,
             requireOsdRelease: view.map.level.release.split(separator: " ").last.map(String.init),
-            pools: view.map.poolsInOrder.map(PoolReport.init), osds: osds,
+            pools: view.map.namedPools.map(PoolReport.init), osds: osds,
             pgUpmap: view.map.exceptions.upmaps.sorted { $0.key < $1.key }.map {
                 .init(pgid: $0.key.description, osds: $0.value.map(\.rawValue))
             },

@@ -20,7 +20,7 @@ enum OSDSafety {
         /// with incomplete copies.
         func answer(_ view: ClusterView) throws(CommandFailure) -> CommandResult {
             let osds = try existingOSDs(osds, view)
-            for pool in view.map.poolsInOrder {
+            for pool in view.map.namedPools {
                 for state in affectedPGs(by: osds, in: pool, view) {
                     if let refusal = refusal(toStop: osds, state, in: pool) { throw refusal }
                 }

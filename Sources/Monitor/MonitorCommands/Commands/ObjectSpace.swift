@@ -18,7 +18,7 @@ enum ObjectSpace {
 
     static func show(_ view: ClusterView, of name: Name?) throws(CommandFailure) -> CephReport {
         let only = try name.map(view.map.existingPool)?.id
-        let all = view.map.pools.values.sorted { $0.name.text < $1.name.text }
+        let all = view.map.namedPools.sorted { $0.name.text < $1.name.text }
         var (rows, fields) = ([[String]](), [JSONFields]())
         var total: UInt64 = 0
         for pool in all {

@@ -45,7 +45,7 @@ enum OverviewCommands {
 
     private static func details(_ view: ClusterView) -> Overview.Details {
         let (map, records, usage) = (view.map, view.records, view.usage)
-        let pools = zip(map.poolsInOrder, SpaceCommands.report(view).pools).map { pool, space in
+        let pools = zip(map.namedPools, SpaceCommands.report(view).pools).map { pool, space in
             let (stored, quota) = (space.stats.stored, space.stats.quotaBytes)
             let compression = pool.compression.isOn || space.stats.hasCompression ? space.stats.compression : nil
             return Overview.Pool(

@@ -80,7 +80,7 @@ extension ClusterView {
         let total = reports.reduce(0) { $0 &+ $1.capacity }
         let used = reports.reduce(0) { $0 &+ $1.used }
         return PGCounts(
-            numPools: map.pools.count, numPgs: states.count,
+            numPools: map.namedPools.count, numPgs: states.count,
             pgsByState: sorted.map { PGCounts.State(stateName: $0.key, count: $0.value) },
             waiting: inactiveReasons(states), bytesUsed: used, bytesAvail: total > used ? total - used : 0,
             bytesTotal: total,

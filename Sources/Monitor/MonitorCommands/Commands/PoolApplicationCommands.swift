@@ -114,7 +114,7 @@ enum PoolApplicationCommands {
         func reply(_ view: ClusterView) throws(CommandFailure) -> CephReport {
             guard let name else {
                 var all: JSONFields = [:]
-                for pool in view.map.poolsInOrder { all[pool.name.text] = applicationFields(of: pool, view.records) }
+                for pool in view.map.namedPools { all[pool.name.text] = applicationFields(of: pool, view.records) }
                 return CephReport(all)
             }
             let pool = try view.map.existingPool(name)

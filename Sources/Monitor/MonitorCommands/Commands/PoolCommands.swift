@@ -80,7 +80,7 @@ enum PoolCommands {
                 } else {
                     try draft.map.crush.existingRule(rule ?? CRUSHMap.defaultRule).id
                 }
-            guard draft.map.pools.count < MapLimits.pools else {
+            guard draft.map.namedPools.count < MapLimits.pools else {
                 throw CommandFailure(ENOSPC, "the cluster has \(MapLimits.pools) pools: delete one")
             }
             try checkPGCount(copies: UInt64(size) * UInt64(pgs), draft.map, view)
@@ -268,7 +268,7 @@ enum PoolCommands {
         func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
             // Ceph's clients send the pool ID. Their monitor adds the name, which may be another pool's by now.
             if let id = try poolid?.value(in: 0...Int64.max) {
-                guard let meant = draft.map.pools[PoolID(id)] else { return "pool \(id) does not exist" }
+                guard let meant = draft.map.pools[PoolID(id)], !meant.isKept else { return "pool \(id) does not exist" }
                 guard meant.name == name else {
                     throw CommandFailure(EAGAIN, "pool \(id) was just renamed to '\(meant.name)': try again")
                 }
@@ -281,7 +281,7 @@ enum PoolCommands {
                     "this DESTROYS all data in pool '\(Text.short(name))': give its name twice and "
                         + "--yes-i-really-really-mean-it")
             }
-            try delete(pool, &draft, view)
+            try delete(pool, keptFor: draft.records.undoPeriod, &draft, view)
             return "pool '\(name)' removed"
         }
 
@@ -290,17 +290,23 @@ enum PoolCommands {
         }
     }
 
-    static func delete(_ pool: Pool, _ draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) {
+    static func delete(_ pool: Pool, keptFor seconds: UInt64? = nil, _ draft: inout MapDraft, _ view: ClusterView)
+        throws(CommandFailure)
+    {
         guard view.isOn(.allowsPoolDeletion) else {
             throw CommandFailure(
                 EPERM, "pool deletion is disabled: `config set mon mon_allow_pool_delete true` allows it")
         }
         try draft.records.guardOutsideFileSystems(pool, "be deleted")
         try PoolOptions.checkAllowed("nodelete", "it can be deleted", pool, draft.records)
+        func forgetServices(_ draft: inout MapDraft) {
+            draft.setHasSchedules(false, pool.id)
+            MirrorCommands.forget(pool.id, in: &draft)
+            draft.forgetBackupSchedules(of: pool.id)
+        }
+        if let seconds { return KeptPools.keep(pool, for: seconds, &draft, view, forget: forgetServices) }
+        forgetServices(&draft)
         draft.forgetOptions(of: pool.id)
-        draft.setHasSchedules(false, pool.id)
-        MirrorCommands.forget(pool.id, in: &draft)
-        draft.forgetBackupSchedules(of: pool.id)
         draft.remove(pool.id)
     }
 
@@ -313,12 +319,12 @@ enum PoolCommands {
             pools.map { (detail == nil ? $0.poolName.text : $0.text) + "\n" }.joined()
         }
 
-        func reply(_ view: ClusterView) -> [PoolReport] { view.map.poolsInOrder.map(PoolReport.init) }
+        func reply(_ view: ClusterView) -> [PoolReport] { view.map.namedPools.map(PoolReport.init) }
     }
 
     /// Only the names, unless details are requested.
     static func listForScripts(_ view: ClusterView, _ command: List) -> CephReport {
-        let pools = view.map.poolsInOrder
+        let pools = view.map.namedPools
         guard command.detail != nil else { return CephReport(pools.map(\.name)) }
         return CephReport(pools.map { view.fields(of: $0, numberedAs: "pool_id") })
     }

@@ -94,7 +94,7 @@ enum PoolScaling {
             "osd pool autoscale-status", "Show the shares of pools, and the pg_num that suits each.")
 
         func reply(_ view: ClusterView) -> CephReport {
-            let autoscaler = Autoscaler(view), estimates = view.map.poolsInOrder.map(autoscaler.estimate)
+            let autoscaler = Autoscaler(view), estimates = view.map.namedPools.map(autoscaler.estimate)
             let found = estimates.map { estimate -> JSONFields in
                 let pool = estimate.pool, raw = Double(estimate.stored) * pool.rawRate
                 func option(_ name: String) -> Double? { autoscaler.number(name, of: pool) }

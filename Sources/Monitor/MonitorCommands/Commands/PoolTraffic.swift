@@ -8,7 +8,7 @@ enum PoolTraffic {
         static let entry = CommandEntry("osd lspools", "Show the pools with their numbers.")
 
         func reply(_ view: ClusterView) -> CephReport {
-            let pools = view.map.poolsInOrder
+            let pools = view.map.namedPools
             return CephReport(
                 pools.map { ["poolnum": $0.id.rawValue, "poolname": $0.name] as JSONFields },
                 text: pools.map { "\($0.id) \($0.name)\n" }.joined())
@@ -21,7 +21,7 @@ enum PoolTraffic {
         static let wire: WireFields = ["name": .nonEmpty("pool_name")]
 
         func reply(_ view: ClusterView) throws(CommandFailure) -> CephReport {
-            let pools = if let name { [try view.map.existingPool(name)] } else { view.map.poolsInOrder }
+            let pools = if let name { [try view.map.existingPool(name)] } else { view.map.namedPools }
             var (text, found) = ("", [JSONFields]())
             func rounded(_ rate: Double) -> UInt64 { UInt64(min(max(0, rate.rounded()), 1e18)) }
             func nonZero(_ value: UInt64) -> UInt64? { value == 0 ? nil : value }

@@ -35,7 +35,7 @@ enum QuotaCommands {
             }
             // This takes effect immediately: a pool over its new limit becomes full, and one that is below it can be
             // written again. While some PGs have not reported, it is not certain that there is space.
-            let contents = view.contents(of: pool)
+            let contents = view.contents(of: pool).withoutKept(in: pool, draft.records)
             quota.isReached = quota.isReached(by: contents) || quota.isReached && !contents.isWhole
             let next = quota.bytes == 0 && quota.objects == 0 ? nil : quota
             if next != pool.quota {
@@ -54,7 +54,7 @@ enum QuotaCommands {
 
         func reply(_ view: ClusterView) throws(CommandFailure) -> QuotaReport {
             let pool = try view.map.existingPool(name)
-            let contents = view.contents(of: pool)
+            let contents = view.contents(of: pool).withoutKept(in: pool, view.records)
             return QuotaReport(
                 poolName: pool.name, poolId: pool.id.rawValue, quotaMaxObjects: pool.quota?.objects ?? 0,
                 currentNumObjects: contents.objects, quotaMaxBytes: pool.quota?.bytes ?? 0,

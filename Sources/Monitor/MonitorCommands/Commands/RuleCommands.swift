@@ -53,7 +53,7 @@ enum RuleCommands {
         func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
             let crush = draft.map.crush
             guard let rule = crush.rule(named: name) else { return "rule '\(Text.short(name))' does not exist" }
-            if let pool = draft.map.poolsInOrder.first(where: { $0.rule == rule.id.rawValue }) {
+            if let pool = draft.map.namedPools.first(where: { $0.rule == rule.id.rawValue }) {
                 throw CommandFailure(
                     EBUSY,
                     "pool '\(pool.name)' uses rule '\(name)': give it another with `pool set \(pool.name) crush_rule RULE`"
@@ -175,7 +175,7 @@ extension OSDMap {
     func denial(to crush: CRUSHMap) -> String? {
         var next = self
         next.crush = crush
-        for pool in poolsInOrder {
+        for pool in namedPools {
             guard let rule = crush.rule(RuleID(pool.rule)) else {
                 return "it has no rule \(pool.rule), which pool '\(pool.name)' uses"
             }

@@ -9,7 +9,7 @@ extension OSDSafety {
     static func okToStopForScripts(_ view: ClusterView, _ command: OkToStop) throws(CommandFailure) -> CephReport {
         let osds = Set(try command.osds.ids())
         var (good, bad, silent) = ([String](), [String](), [String]())
-        for pool in view.map.poolsInOrder {
+        for pool in view.map.namedPools {
             for state in affectedPGs(by: osds, in: pool, view) {
                 let name = state.id.description
                 if state.reported == nil {

@@ -52,7 +52,7 @@ enum SpaceCommands {
             total.add(capacity, used)
             classes[view.map.crush.device(id)?.deviceClass ?? "none", default: .init()].add(capacity, used)
         }
-        let pools = view.map.poolsInOrder.map { pool in
+        let pools = view.map.namedPools.map { pool in
             let contents = view.contents(of: pool)
             let savings = PoolSavings(of: pool, view), used = view.usedBytes(of: pool)
             let available = view.availableBytes(in: pool)

@@ -49,7 +49,7 @@ struct MetricInputs {
         if view.awaitsCounts { space.pools.removeAll { $0.unreportedPgs != nil } }
         self.space = space
         data = view.dataCounts
-        pgs = view.map.poolsInOrder.map { ($0, view.states(of: $0)) }
+        pgs = view.map.namedPools.map { ($0, view.states(of: $0)) }
         osds = view.map.osdsInOrder.map { id, record in
             (id, record, record.isUp ? view.watch.reports[id]?.statistics : nil)
         }

@@ -30,7 +30,7 @@ extension ClusterView {
         }
         let flags = map.flags.words
         add("OSDMAP_FLAGS", .warning, "\(flags.joined(separator: ",")) flag(s) set", count: flags.count, [])
-        let full = map.poolsInOrder.filter { $0.quota?.isReached == true }
+        let full = map.namedPools.filter { $0.quota?.isReached == true }
         add(
             "POOL_FULL", .warning, "\(full.count) pool(s) full", count: full.count,
             full.map {
@@ -75,9 +75,9 @@ extension ClusterView {
 
     /// Warns about pools that are near their quota, before writes fail.
     private func checkQuotas(_ add: AddCheck) {
-        let near = map.poolsInOrder.compactMap { pool -> String? in
+        let near = map.namedPools.compactMap { pool -> String? in
             guard let quota = pool.quota, !quota.isReached else { return nil }
-            let contents = contents(of: pool)
+            let contents = contents(of: pool).withoutKept(in: pool, records)
             let shares = [(contents.bytes, quota.bytes), (contents.objects, quota.objects)].filter { $0.1 > 0 }
             guard let share = shares.map({ Double($0.0) / Double($0.1) }).max(), share >= FullRatio.nearQuota else {
                 return nil

@@ -20,7 +20,7 @@ extension ClusterView {
     private static let scheduleGrace: UInt64 = 600
 
     /// The schedules of all pools, as they were reported last.
-    package var scheduleStates: [ScheduleReport.State] { map.poolsInOrder.flatMap { schedules[$0.id]?.states ?? [] } }
+    package var scheduleStates: [ScheduleReport.State] { map.namedPools.flatMap { schedules[$0.id]?.states ?? [] } }
 
     func checkSchedules(_ add: AddCheck) {
         func label(_ state: ScheduleReport.State) -> String {
@@ -33,7 +33,7 @@ extension ClusterView {
         var late = states.filter { $0.problem.isEmpty && $0.due < limit }.map {
             "\(label($0)): due at \(Text.time($0.due))"
         }
-        for pool in map.poolsInOrder where leaderSince < limit && schedules[pool.id] == nil {
+        for pool in map.namedPools where leaderSince < limit && schedules[pool.id] == nil {
             if records[MonitorRecords.schedulesKey(pool.id)] != nil {
                 late.append("no gateway runs the schedules of pool '\(pool.name)'")
             }

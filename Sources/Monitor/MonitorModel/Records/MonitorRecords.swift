@@ -42,6 +42,10 @@ import Wire
 /// | `dashboard-user/` + name | `DashboardUser` as JSON; from level 11 on |
 /// | `dashboard-job/` + id | `JobRecord` as JSON; from level 12 on |
 /// | `webhook` | `WebhookRecord` as JSON; from level 11 on |
+/// | `undo/pool/` + number | `UndoStatus.KeptPool` as JSON; from level 12 on, like the next three |
+/// | `undo/saved/` + number + `/` + key | a record that the deletion of that pool has removed |
+/// | `undo/space` | the `UndoStatus.Space` that quotas leave out, as JSON |
+/// | `undo/given-up` | when entries were last given up for their space, in seconds since 1970 |
 /// | `key/` + name | a value of `config-key set` |
 /// | `time/` + what | when OSDs went up or down last, or in or out, in seconds since 1970 |
 /// | `log/` + channel | how many lines it has had |

@@ -52,6 +52,7 @@ struct ClientRights {
         } else {
             // The missing pool is reported later.
             guard let pool = map?.pools[id] else { return nil }
+            guard !pool.isKept else { return "pool \(id) was deleted" }
             rights = client.peer.capabilities.rights(in: pool.name, for: pool.application)
             client.known[id] = rights
         }

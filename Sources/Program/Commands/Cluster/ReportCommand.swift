@@ -24,7 +24,7 @@ struct ReportCommand: AsyncParsableCommand {
         do {
             try await report.clientOptions.withCluster { connection in
                 await collected.addCluster(connection.silent)
-                let pools = try await connection.map().poolsInOrder.map(\.name.text)
+                let pools = try await connection.map().namedPools.map(\.name.text)
                 collected.addPools(pools, options: report.clientOptions.connectionArguments)
             }
         } catch {

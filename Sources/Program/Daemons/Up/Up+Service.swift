@@ -60,6 +60,8 @@ extension Up {
     func finishSetup() throws(CommandError) {
         try Self.linkDefaultCluster(to: directory)
         if isService, HostUnits.areAvailable { try HostUnits.install() }
+        guard token == nil else { return }
+        printMessage("To be able to undo removals for a day, run `nacre config set global undo_period 1d`.")
     }
 
     /// Whether this start ends by giving each daemon a service.

@@ -23,6 +23,11 @@ struct CephClientSettings {
             values["client_check_pool_perm"] = "\(EntityName(entity).map(records.mayLackDataRights) ?? false)"
         }
         for target in ["global", "client", entity] { values.merge(sections[target] ?? [:]) { $1 } }
+        // A setting of the administrator for the trash takes precedence over `undo_period`.
+        let (trash, seconds) = ("rbd_move_to_trash_on_remove", "rbd_move_to_trash_on_remove_expire_seconds")
+        if records.undoPeriod != nil, values[trash] == nil, values[seconds] == nil {
+            (values[trash], values[seconds]) = ("true", "\(DaemonOption.undoMarkSeconds)")
+        }
         return values
     }
 }
