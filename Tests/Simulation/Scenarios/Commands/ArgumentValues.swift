@@ -113,6 +113,7 @@ package enum ArgumentValues {
             "mon_rebalance_interval 5", "osd_compression_delay 1", "rbd_parent_cache_size 0", "mon_level_delay 10",
         ],
         "config rm name": ["dead_host_timeout", "local_reads"],
+        "undo id": ["pool-1", "pool-2", "pool-3"],
         "gateway name": ["$host"], "mgr name": ["balancer"], "mgr who": [], "balancer mode": ["upmap"],
         "orch words": ["status"], "tell words": ["osd.$osd version"],
     ]
