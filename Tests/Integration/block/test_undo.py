@@ -84,6 +84,28 @@ def test_gateway_frees_quota_and_expired_entries(images):
     wait_until("it has expired", lambda: [row["name"] for row in nacre.json("undo", "ls")] == ["rbd/disk"])
 
 
+def test_oldest_entry_is_given_up_for_a_nearly_full_osd(start_pool):
+    cluster, images = start_pool("replicated", capacity="512M")
+    nacre, rbd = images.nacre, images.rbd
+    nacre("config", "set", "global", "undo_period", "1d")
+    for name, size in ("mine", 1), ("oldest", 96), ("younger", 1):
+        images.create(name, f"{size}M", OLD * size)
+    rbd("trash", "mv", "mine")
+    rbd("rm", "oldest")
+    rbd("rm", "younger")
+    images.create("live", "512M")
+    offsets = iter(range(0, 512, 8))
+
+    def is_given_up():
+        if max(osd["utilization"] for osd in nacre.json("osd", "df")["nodes"]) < 85:
+            images.io("live", f"write -P 3 {next(offsets)}M 8M")
+        return "undo gives up image 'pool/oldest'" in nacre("log", "last")
+
+    wait_until("the log names the entry", is_given_up)
+    wait_until("it is freed", lambda: [row["name"] for row in nacre.json("undo", "ls")] == ["pool/younger"])
+    assert "mine" in rbd("trash", "ls")
+
+
 def test_ceph_uses_its_trash_and_works_beside_kept_things(images, workspace):
     ceph, rbd = admit(images.cluster, workspace), images.rbd
     images.create("disk", "1M", OLD)

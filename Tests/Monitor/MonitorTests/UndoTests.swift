@@ -111,6 +111,16 @@ import Wire
         #expect(try status.pools.isEmpty && log.contains("undo gives up pool 'rbd'"))
     }
 
+    @Test func keptPoolDoesNotBlockADrain() throws {
+        let (world, _) = try World.hosts([[10], [10], [10]])
+        #expect(try world.run("config set", ["who": "global", "name": "undo_period", "value": "1d"]).errno == 0)
+        let host = try #require(world.map.crush.buckets.first { $0.type == .host }).name
+        #expect(try world.run("host drain", ["host": "\(host)"]).errno == EBUSY)
+        _ = try world.run("osd pool delete", ["pool": "rbd", "pool2": "rbd", "yes-i-really-really-mean-it": "true"])
+        let reply = try world.run("host drain", ["host": "\(host)"])
+        #expect(reply.errno == 0 && reply.message.contains("undo gives up pool 'rbd'") && world.map.pools.isEmpty)
+    }
+
     @Test func quotaLeavesOutWhatIsKept() throws {
         #expect(try world.run("osd pool set-quota", ["pool": "rbd", "field": "max_bytes", "val": "60M"]).errno == 0)
         #expect(try world.details(of: "POOL_FULL") != nil && status.poolsNearQuota == [1])

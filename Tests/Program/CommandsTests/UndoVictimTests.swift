@@ -7,7 +7,7 @@ import Testing
     @Test func oldestEntriesThatHelpAreChosenUntilTheyFreeEnough() async throws {
         var status = UndoStatus(period: 1, now: 9...9)
         status.shortages = [.init(poolId: 1, bytes: 100), .init(poolId: 7, bytes: 100)]
-        status.pools = [3, nil].map { deleted in
+        status.pools = ([3, nil] as [UInt64?]).map { deleted in
             var pool = UndoStatus.KeptPool(poolId: deleted == nil ? 1 : 7, name: "p", deleted: deleted, expires: 99)
             pool.bytes = 30
             return pool

@@ -15,7 +15,7 @@ extension Cluster {
         var key: String
     }
 
-    private var administration: Administration { ClusterConnection(cluster: self).silent }
+    var administration: Administration { ClusterConnection(cluster: self).silent }
 
     private static func entities(of pool: PoolID) -> (peer: String, voter: String) {
         ("client.mirror-peer.\(pool)", "client.mirror-vote.\(pool)")

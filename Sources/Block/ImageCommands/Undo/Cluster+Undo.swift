@@ -26,8 +26,6 @@ private struct MonitorsTerm: UndoTermSource {
 }
 
 extension Cluster {
-    var administration: Administration { ClusterConnection(cluster: self).silent }
-
     /// Below the level of `undo`, nothing is kept.
     func undoStatus(_ command: String = UndoRequest.status) async throws(CommandError) -> UndoStatus {
         guard try await ClusterConnection(cluster: self).map().supports(.undo) else {

@@ -1,4 +1,5 @@
 import Protocol
+import Storage
 import Wire
 
 /// The record of one thing that `nacre undo` can bring back. It is written before that thing is kept, and removed after

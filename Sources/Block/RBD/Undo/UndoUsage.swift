@@ -56,7 +56,7 @@ extension DataObjects {
         while case let batch = (0..<ImageLimits.reclaimBatchObjects).compactMap({ _ in numbers.next() }), !batch.isEmpty
         {
             let sizes = try await batch.concurrentMap { number async throws(RBDError) -> [UInt64] in
-                try await sizes(of: versions, ImageNaming.dataObject(prefix: prefix, number: number), info)
+                try await self.sizes(of: versions, ImageNaming.dataObject(prefix: prefix, number: number), info)
             }
             for size in sizes.joined() where size > 0 {
                 (part.bytes, part.objects) = (part.bytes + size, part.objects + 1)

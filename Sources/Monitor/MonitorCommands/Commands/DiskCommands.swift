@@ -70,7 +70,7 @@ enum DiskCommands {
             try remaining.requireDownOSDsReplaceable()
             try remaining.requireEnoughCapacity()
             draft.setCRUSH(crush)
-            return "marked out \(names)"
+            return "\(remaining.giveUpKeptPools(&draft))marked out \(names)"
         }
     }
 }

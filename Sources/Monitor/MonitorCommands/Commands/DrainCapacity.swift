@@ -24,10 +24,27 @@ struct DrainCapacity {
     /// A down OSD is still needed until its PGs are clean. Throws if those PGs could never become clean.
     func requireDownOSDsReplaceable() throws(CommandFailure) {
         guard osds.contains(where: { !view.map.isUp($0) && view.map.osds[$0]?.upFrom != Epoch.none }) else { return }
-        for pool in view.map.poolsInOrder {
+        for pool in view.map.namedPools {
             let slots = remainingMap.placements(of: pool).map { $0.up.count { $0 != .none } }.min() ?? Int(pool.size)
             if slots < Int(pool.size) { throw tooFewDomains(slots, in: pool) }
         }
+    }
+
+    /// Gives up the kept pools for whose copies no place would remain, because the OSDs would never become empty.
+    /// Returns a line for each.
+    func giveUpKeptPools(_ draft: inout MapDraft) -> String {
+        var lines = ""
+        for kept in draft.records.keptPools(in: draft.map) {
+            guard let pool = view.map.pools[PoolID(kept.poolId)],
+                zip(view.states(of: pool), remainingMap.placements(of: pool)).contains(where: { state, after in
+                    state.pg.placement.members.contains(where: osds.contains)
+                        && after.up.count { $0 != .none } < Int(pool.size)
+                })
+            else { continue }
+            lines += KeptPools.logLoss(of: kept.victim, because: "it does not fit without \(name)", &draft, view) + "\n"
+            KeptPools.free(kept, &draft)
+        }
+        return lines
     }
 
     private func tooFewDomains(_ slots: Int, in pool: Pool) -> CommandFailure {
@@ -39,7 +56,7 @@ struct DrainCapacity {
 
     /// Refuses when some copies would have no OSD, or when OSDs would become too full.
     func requireEnoughCapacity() throws(CommandFailure) {
-        for pool in view.map.poolsInOrder {
+        for pool in view.map.namedPools {
             for (state, after) in zip(view.states(of: pool), remainingMap.placements(of: pool)) {
                 let before = state.pg.placement.up.count { $0 != .none }, slots = after.up.count { $0 != .none }
                 guard slots >= min(before, Int(pool.size)) else { throw tooFewDomains(slots, in: pool) }

@@ -30,11 +30,12 @@ enum HostCommands {
                 without: Set(host.osds), called: "host \(host.name)",
                 remedy: "let another host join first (`nacre auth invite`)", crush: view.map.crush, view)
             if !undo { try remaining.requireDownOSDsReplaceable() }
+            let givenUp = undo ? "" : remaining.giveUpKeptPools(&draft)
             guard !osds.isEmpty else {
                 return CommandResult(
                     host.osds.isEmpty
                         ? "host \(host.name) has no OSDs"
-                        : "all OSDs of host \(host.name) are \(undo ? "in" : "out") already")
+                        : "\(givenUp)all OSDs of host \(host.name) are \(undo ? "in" : "out") already")
             }
             if !undo { try remaining.requireEnoughCapacity() }
             for osd in osds {
@@ -43,7 +44,7 @@ enum HostCommands {
                 draft.set(osd, record)
             }
             let names = osds.map(\.description).joined(separator: ", ")
-            return "marked \(undo ? "in" : "out") \(names)"
+            return "\(givenUp)marked \(undo ? "in" : "out") \(names)"
         }
     }
 }

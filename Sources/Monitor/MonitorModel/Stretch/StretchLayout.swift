@@ -51,7 +51,7 @@ package struct StretchLayout {
     }
 
     private var poolProblems: [Problem] {
-        map.poolsInOrder.compactMap { pool in
+        map.namedPools.compactMap { pool in
             problem(of: pool).map { Problem(subject: "pool \(pool.id)", text: "pool '\(pool.name)' \($0)") }
         }
     }
