@@ -83,7 +83,8 @@ private struct UndoBench {
 }
 
 @Suite struct UndoTests {
-    private let (old, new) = (UndoBench.old, UndoBench.new)
+    private let old = UndoBench.old
+    private let new = UndoBench.new
 
     private func errno(_ body: () async throws -> Void) async -> Int32? {
         do { try await body() } catch { return (error as? RBDError)?.errno }
@@ -474,10 +475,11 @@ private struct UndoBench {
     }
 
     @Test func recordKeepsItsFormat() throws {
-        let pinned = try #require(
-            Bytes(
-                hexadecimal: "01012e000000" + "02" + "0100000061" + "0100000064" + "010000000100000062"
-                    + "0500000006000000" + "0700000000000000" + "0100000073" + "00000000" + "00" + "00"))
+        let fields: [[UInt8]] = [
+            [1, 1, 47, 0, 0, 0], [2], [1, 0, 0, 0, 97], [1, 0, 0, 0, 100], [1, 0, 0, 0, 1, 0, 0, 0, 98],
+            [5, 0, 0, 0, 6, 0, 0, 0], [7, 0, 0, 0, 0, 0, 0, 0], [1, 0, 0, 0, 115], [0, 0, 0, 0], [0], [0],
+        ]
+        let pinned = Bytes(Array(fields.joined()))
         let record = try UndoRecord(decoding: pinned)
         #expect(record.kind == .snapshot && record.id == "a" && record.name == "d" && record.images == ["b"])
         #expect(record.expires == 7 && record.snapshot == "s" && record.encoded == pinned)
