@@ -22,6 +22,7 @@ package final class BackupService: Sendable {
 
     /// Runs until the task is cancelled. Another service repeats the interrupted backups.
     package func run() async {
+        let monitors = MonitorBackupWorker(cluster, log: log), monitorTask = Task { await monitors.run() }
         var sent: (problems: [ServiceReport.Problem], time: ContinuousClock.Instant)?
         await cluster.jobs.run("backup schedules", every: Self.period) {
             var failure: (any Error)?
@@ -33,14 +34,15 @@ package final class BackupService: Sendable {
                 if !Task.isCancelled { log("cannot read the schedules of backups: \(error)") }
                 failure = error
             }
-            let report = state.withLock { $0.report(as: name, at: now) }
+            var report = state.withLock { $0.report(as: name, at: now) }
+            report.problems += monitors.problems
             if sent.map({ $0.problems != report.problems || .now >= $0.time + ServiceReport.period }) ?? true {
                 sent = (report.problems, .now)
                 await send(report)
             }
             if let failure { throw failure }
         }
-        let tasks = state.withLock { $0.tasks }
+        let tasks = state.withLock { $0.tasks } + [monitorTask]
         for task in tasks { task.cancel() }
         var last = ServiceReport(.backup, name: name)
         last.isLeaving = true

@@ -16,8 +16,12 @@ extension Cluster {
     }
 
     func fetchReport<Reply: Report>(_ commandLine: String, _ arguments: [String: String] = [:]) async throws -> Reply {
+        try Reply(json: try await fetchOutput(commandLine, arguments))
+    }
+
+    func fetchOutput(_ commandLine: String, _ arguments: [String: String]) async throws -> Bytes {
         let reply = try await command(commandLine.split(separator: " ").map(String.init), arguments: arguments)
         guard reply.errno == 0 else { throw RBDError(errno: reply.errno, reply.message) }
-        return try Reply(json: reply.output)
+        return reply.output
     }
 }

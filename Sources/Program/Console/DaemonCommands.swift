@@ -139,7 +139,9 @@ struct PollingOptions: ParsableArguments {
 struct MonitorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "mon", abstract: "Run a monitor, or ask about monitors.",
-        subcommands: [Run.self] + ClusterCommands.subcommands("mon"), defaultSubcommand: Run.self)
+        subcommands: [Run.self] + ClusterCommands.subcommands("mon") + [
+            MonitorBackupCommand.self, MonitorRebuildCommand.self,
+        ], defaultSubcommand: Run.self)
 
     struct Run: AsyncParsableCommand {
         static let configuration = CommandConfiguration(

@@ -66,13 +66,30 @@ def test_encrypted_disk_hides_data_and_returns_after_a_power_cut(workspace):
     assert_text_is_stored(machine)
 
 
+def test_monitor_is_rebuilt_from_an_encrypted_disk(workspace):
+    (machine,) = start_machines(workspace, 1, kind=BareMachine)
+    machine.up("--osds", "1", "--encrypt", "--osd-disk", machine.device(machine.drives[0]))
+    machine.nacre("osd", "pool", "set", "rbd", "size", 1, "--yes-i-really-mean-it")
+    backup = ("/root/monitors.backup", "--key-file", "/root/monitors.key")
+    machine.nacre("mon", "backup", *backup)
+    write_text(machine)
+    machine.cut_power()
+    boot(machine)
+    machine.run("rm", "-r", "/var/lib/nacre/mon.a")
+    rebuild = machine.nacre.extended("mon", "rebuild", "--yes-i-really-mean-it")
+    assert "needs a backup that is newer than it" in rebuild.error(status=errno.ENOENT)
+    rebuild("--backup", *backup)
+    machine.up("--osds", "1")
+    assert_text_is_stored(machine)
+
+
 def test_encrypted_disks_hide_their_data_and_need_their_keys(workspace):
     (machine,) = start_machines(workspace, 5)
     first, second, third, journal, plain = map(machine.device, machine.drives)
     nacre = machine.nacre
     machine.set_up("--encrypt", "--osd-disk", first, "--osd-disk", second)
     nacre("config", "set", "global", "osd_encrypt_disks", "true")
-    nacre("disk", "add", third, "--journal", journal, *SMALL)
+    assert "nacre mon backup" in nacre("disk", "add", third, "--journal", journal, *SMALL)
     nacre("disk", "add", plain, "--no-encrypt", *SMALL)
     disks, before = machine.disks(), weights(machine)
     assert [disk["encrypted"] for disk in disks.values()] == [True, True, True, False]

@@ -9,6 +9,8 @@ extension MonitorCore {
 
     func historyMatch(of known: KnownEpoch) -> HistoryMatch {
         guard known.epoch > Epoch(1), known.epoch <= map.epoch else { return .same }
+        // Rebuilt epochs have other checksums. The OSD has compared them with its archive itself.
+        guard !records.isBeforeRebuild(known.epoch) else { return .same }
         if let own = process.checksum(ofDropped: known.epoch) { return own == known.checksum ? .same : .other }
         guard let bytes = process.increment(known.epoch), let own = try? OSDMap.Increment(decoding: bytes) else {
             return .same

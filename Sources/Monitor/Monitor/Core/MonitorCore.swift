@@ -30,6 +30,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
     /// When this monitor became the leader, in seconds since 1970.
     private let leaderSince: UInt64
     var sessions = SessionTable()
+    private var fencedClients = FencedClients()
     var watch: OSDTracker
     var failureDetector: FailureDetector
     var pgs: PGTable
@@ -178,6 +179,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
 
     /// Handles a newly opened session.
     package func sessionOpened(_ id: SessionID, peer: MonitorPeer) {
+        if fencedClients.contains(peer) { return process.send(FencedClients.refusal, to: id) }
         if !refuseIfOutdated(id, peer) { sessions.open(id, peer: peer) }
     }
 
@@ -584,6 +586,11 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
     private func subscribe(_ id: SessionID, have: Epoch) {
         guard let peer = sessions[id]?.peer else { return }
         guard !detectLostEpoch(have, knownBy: peer, id) else { return }
+        if fencedClients.check(peer, having: have, records) {
+            process.logNotice("\(Text.short(peer.name)) is fenced: its map is from before the rebuild")
+            process.send(FencedClients.refusal, to: id)
+            return sessionClosed(id)
+        }
         let isBehind = map.epoch.rawValue - min(have.rawValue, map.epoch.rawValue) > UInt32(MonitorLimits.increments)
         switch peer.osd {
         case _? where have == .none:

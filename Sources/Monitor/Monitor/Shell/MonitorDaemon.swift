@@ -88,6 +88,13 @@ package final class MonitorDaemon: Sendable {
         try? MapLog.readMonitorName { try RocksDBStore.value($0, inClosed: directory + "/maps") }
     }
 
+    /// Creates the directory of a rebuilt monitor, without starting it.
+    package static func create(_ rebuild: MonitorRebuild, in directory: String) throws(MonitorError) {
+        let locked = try MonitorDirectory(directory)
+        defer { withExtendedLifetime(locked) {} }
+        try locked.createLog(rebuild)
+    }
+
     /// Opens the directory, creating a cluster in one that is empty, and serves. Throws `MonitorError` when the
     /// directory is in use or not a monitor's, when the stored maps are damaged, and when it cannot listen.
     package func start() async throws -> ServingInfo {

@@ -2,6 +2,7 @@ import CSupport
 import ClusterMap
 import Glibc
 import KeyValueStore
+import MapArchive
 import Wire
 
 /// Why a monitor cannot start or continue: an errno, and one line that names the problem and what to do.
@@ -131,7 +132,22 @@ final class MonitorDirectory {
         )
     }
 
-    private func createLog(name: String, joins: Bool, _ firstMap: OSDMap) throws -> (MapLog, RocksDBStore) {
+    /// Creates the log of a rebuilt monitor. Until it is complete, the directory counts as empty.
+    func createLog(_ rebuild: MonitorRebuild) throws(MonitorError) {
+        guard try !isCreated() else { throw MonitorError(errno: EEXIST, "the directory \(path) has a monitor") }
+        do {
+            _ = try createLog(name: rebuild.inputs.monitor.name, joins: false, rebuild.inputs.history.first) {
+                chmod(storePath, 0o700)
+                try $0.append(rebuild)
+            }
+        } catch {
+            throw error as? MonitorError ?? MonitorError(errno: EIO, "the monitor's directory \(path): \(error)")
+        }
+    }
+
+    private func createLog(
+        name: String, joins: Bool, _ firstMap: OSDMap, fill: (MapLog) throws -> Void = { _ in }
+    ) throws -> (MapLog, RocksDBStore) {
         let marker = open(markerPath, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         guard marker >= 0 else { throw MonitorError.system("cannot create a monitor in \(path)", errno) }
         close(marker)
@@ -139,6 +155,7 @@ final class MonitorDirectory {
         try RocksDBStore.destroy(directory: storePath)
         let store = try RocksDBStore(directory: storePath, create: true)
         let log = try MapLog.create(in: store, name: name, firstMap: firstMap, joins: joins)
+        try fill(log)
         try Self.sync(path)
         unlink(markerPath)
         try Self.sync(path)

@@ -80,7 +80,7 @@ enum AccessCommands {
         }
     }
 
-    private static let osdCapabilities = ["mon": "profile osd", "osd": "allow *"]
+    static let osdCapabilities = ["mon": "profile osd", "osd": "allow *"]
 
     /// Registers the key that a new OSD has generated. Refused when another key is registered for this OSD.
     static func registerKey(_ text: String?, of osd: OSDID, _ draft: inout MapDraft) throws(CommandFailure) {

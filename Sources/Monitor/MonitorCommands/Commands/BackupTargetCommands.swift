@@ -90,6 +90,11 @@ enum BackupTargetCommands {
     }
 
     private static func checkUnused(_ target: BackupTargetRecord, _ draft: MapDraft) throws(CommandFailure) {
+        guard draft.records[MonitorRecords.monitorBackupKey(target.name)] == nil else {
+            throw CommandFailure(
+                EBUSY,
+                "the monitors are backed up to '\(target.name)': run `nacre mon backup unschedule \(target.name)`")
+        }
         let count = draft.records.backupSchedules.count { $0.target == target.name }
         guard count > 0 else { return }
         throw CommandFailure(

@@ -1,3 +1,6 @@
+import MapArchive
+import MonitorBackup
+
 /// All commands that administrators type and a monitor answers, in the order in which help shows them.
 package enum ClusterCommands {
     package static let all: [any ClusterCommand.Type] =
@@ -141,6 +144,13 @@ package enum ClusterCommands {
         "backup schedule add": BackupScheduleCommands.Add.self,
         "backup schedule rm": BackupScheduleCommands.Remove.self,
         "backup schedule ls": BackupScheduleCommands.List.self,
+        MonitorBackup.command: RebuildCommands.Backup.self,
+        MonitorBackupSchedule.fetchCommand: RebuildCommands.ScheduledBackup.self,
+        MonitorBackupSchedule.setCommand: RebuildCommands.SetSchedule.self,
+        MonitorBackupSchedule.removeCommand: RebuildCommands.RemoveSchedule.self,
+        MonitorBackupSchedule.listCommand: RebuildCommands.ListSchedules.self,
+        MonitorGeneration.command: RebuildCommands.Generation.self,
+        "auth readmit": RebuildCommands.Readmit.self,
         AccessQuery.command: ClientAccess.Query.self,
         UndoRequest.period: UndoCommands.Period.self,
         UndoRequest.status: UndoCommands.Status.self,

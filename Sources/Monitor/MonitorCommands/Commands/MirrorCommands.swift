@@ -56,7 +56,16 @@ enum MirrorCommands {
             else {
                 throw CommandFailure(EINVAL, "the request cannot be read: use 'nacre rbd mirror'")
             }
-            var voter = Voter(Records(records), pool: command.needsPool ? try target.existing(in: map).id : nil)
+            let pool = command.needsPool ? try target.existing(in: map) : nil
+            // Writers of a pool without a link need no vote. But a rebuild has lost the links of its pools, and the other
+            // site may have been promoted since.
+            if command == .voters, let pool, records.isBeforeRebuild(pool.created),
+                records[Bytes("mirror-link/\(pool.id.rawValue)")] == nil
+            {
+                throw CommandFailure(
+                    ENOTCONN, "the monitors were rebuilt: create a token at the other site, and import it here")
+            }
+            var voter = Voter(Records(records), pool: pool?.id)
             do { return (CommandResult(output: try voter.answer(request)), voter) } catch {
                 throw CommandFailure(error.errno, Text.clean(error.message))
             }

@@ -28,6 +28,8 @@ import Wire
 /// | `mirror-link/`, `mirror-fence/`, `mirror-witness/` | see `Voter`; from level 8 on |
 /// | `backup-target/` + name | `BackupTargetRecord` as JSON; from level 8 on |
 /// | `backup-schedule/` + id | `BackupScheduleRecord` as JSON; from level 8 on |
+/// | `backup-monitors/` + target | `MonitorBackupSchedule` as JSON; from level 12 on |
+/// | `mon-generation` | `MonitorGeneration`; exists after a rebuild |
 /// | `fs/` + name | `FileSystemRecord` as JSON; from level 10 on |
 /// | `balancer` | `on` or `off`; from level 6 on |
 /// | `usage/hour/` or `usage/day/` + index | samples of `UsageHistory`; from level 6 on |

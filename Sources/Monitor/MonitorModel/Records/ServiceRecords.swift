@@ -23,7 +23,7 @@ extension MonitorRecords {
     package var neededServices: [ServiceReport.Service] {
         ServiceReport.Service.allCases.filter { service in
             switch service {
-            case .backup: !withPrefix(Bytes(Self.schedulePrefix)).isEmpty
+            case .backup: !withPrefix(Bytes(Self.schedulePrefix)).isEmpty || !monitorBackupSchedules.isEmpty
             case .mirror: !withPrefix(Bytes("mirror-link/")).isEmpty
             case .mds: !fileSystems.isEmpty
             }

@@ -5,6 +5,7 @@ import Dispatch
 import Glibc
 import KeyValueStore
 import Logging
+import MapArchive
 import Messenger
 import MonitorClient
 import NIOCore
@@ -44,6 +45,8 @@ final class OSDShell {
     /// Nil once the OSD has stopped.
     private var witness: ExitWitness?
     private var configuredMonitors: [Endpoint] = []
+    private var archiver: MapArchiver
+    private var readmission: KeyReadmission?
     let hostMemory: UInt64? = HostResources.current.memoryBytes
     let isDiskRotational: Bool
 
@@ -52,6 +55,7 @@ final class OSDShell {
         keyring = OSDKeyring(directory: directory.path)
         authenticator = TicketAuthenticator(try keyring.readEntry(of: .osd(store.identity.osd.rawValue)))
         isDiskRotational = SysfsDevice(holding: directory.path)?.deviceClass == "hdd"
+        archiver = MapArchiver(in: directory.path)
         self.loop = loop
         self.store = store
         self.directory = directory
@@ -101,6 +105,7 @@ final class OSDShell {
                 ExitWitness($0, of: ExitNotice(osd: identity.osd, incarnation: incarnation), in: directory.path)
             }
             configuredMonitors = configuration.monitors
+            readmission = KeyReadmission(identity, configuration)
             monitor.start()
             tick()
             return core.endpoint
@@ -115,6 +120,7 @@ final class OSDShell {
         messenger.checkHosts()
         core.tick()
         ceph?.tick()
+        if core.isServing { archiver.tick(logger) }
         if core.isServing, let whenServing {
             self.whenServing = nil
             whenServing()
@@ -135,6 +141,7 @@ final class OSDShell {
     func stop() -> EventLoopFuture<Void> {
         guard !isStopped else { return loop.makeSucceededVoidFuture() }
         core.announceShutdown()
+        if core.isServing { archiver.flush() }
         let ended = loop.makePromise(of: Void.self)
         finishShutdown(ended, looks: 20)
         return ended.futureResult
@@ -251,14 +258,32 @@ extension OSDShell: MessengerHandler {
     func received(_ message: Message, from session: SessionID) {
         guard !isStopped else { return }
         if case .monitor(let message) = message, monitor.owns(session) {
-            monitor.received(message, from: session)
+            received(message, fromMonitor: session)
         } else {
             core.received(message, from: session)
         }
     }
 
+    private func received(_ message: MonitorMessage, fromMonitor session: SessionID) {
+        switch archiver.filter.check(message, from: session) {
+        case .pass: monitor.received(message, from: session)
+        case .drop: break
+        case .follow(let generation):
+            if let reason = archiver.follow(generation, hasMap: monitor.map != nil) { core.stop(because: reason) }
+        case .refuse(let generation):
+            // A monitor that hears of an epoch that it lacks stops serving, so its clients leave it too.
+            send(.subscribe(have: generation.epoch), to: session)
+            let reason = "it is refused, because the monitors were rebuilt in epoch \(generation.epoch)"
+            monitor.received(.noQuorum(reason), from: session)
+        }
+    }
+
     func opened(_ session: SessionID, peer: PeerIdentity, resumed: Bool) {
-        if monitor.owns(session) { return monitor.opened(session, peer: peer, resumed: resumed) }
+        if monitor.owns(session) {
+            archiver.filter.opened(resumed: resumed)
+            if case .monitor = peer.entity { send(.command(GenerationFilter.query), to: session) }
+            return monitor.opened(session, peer: peer, resumed: resumed)
+        }
         // One address already accepts sessions while the next is being opened. A peer that connects that early has to
         // reconnect.
         guard core != nil else { return messenger.close(session) }
@@ -272,8 +297,11 @@ extension OSDShell: MessengerHandler {
     }
 
     func interrupted(_ session: SessionID, why: Interruption) {
-        if monitor.owns(session) { return monitor.interrupted(session, why: why) }
-        if why == .connectionRefused { core.refused(session) }
+        guard monitor.owns(session) else { return why == .connectionRefused ? core.refused(session) : () }
+        if why.isRefusal, !isStopped, let key = reloadKey()?.secret {
+            readmission?.begin(key, at: configuredMonitors, on: loop) { [self] in refusals = 0 }
+        }
+        monitor.interrupted(session, why: why)
     }
 
     func reset(_ session: SessionID) {
@@ -307,6 +335,9 @@ extension OSDShell: MonitorClientEnvironment {
     }
 
     func newMap(_ map: OSDMap, increments: [OSDMap.Increment]) {
+        if let reason = archiver.record(map, increments.last, isServing: core.isServing) {
+            return core.stop(because: "\(store.identity.osd): \(reason)")
+        }
         messenger.reportsAllRefusals = map.supports(.brokenLinks)
         witness?.setMonitors(map.monitors.isEmpty ? configuredMonitors : map.monitors.map(\.endpoint))
         core.mapsReceived(map, increments: increments)
@@ -351,7 +382,7 @@ extension OSDShell: MonitorClientEnvironment {
     /// new key in turn.
     func refusedByAll(_ reason: String) {
         refusals += 1
-        if !core.isServing, refusals > 1 || reloadKey() == nil {
+        if !core.isServing, readmission?.isRunning != true, refusals > 1 || reloadKey() == nil {
             stop(because: "\(store.identity.osd) is refused: \(reason)")
         }
     }

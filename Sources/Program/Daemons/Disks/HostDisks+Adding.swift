@@ -256,6 +256,7 @@ extension HostDisks {
             if case .encrypted(let id) = disk.kind {
                 try EncryptedDisk.requireCryptsetup()
                 try await keys.createKey(of: id, for: disk.path)
+                printMessage(DiskKeys.notice(for: disk.path))
             }
             guard case .wiped = candidate, let id = disk.kind.id else { return }
             let device = EmptyDisk(path: disk.path), former = device.owner

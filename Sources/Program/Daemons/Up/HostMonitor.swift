@@ -92,7 +92,7 @@ struct HostMonitor {
         guard !others.isEmpty else {
             throw CommandError(
                 errno: ENOENT,
-                "the only monitor's directory is gone from \(directory), and with it the cluster's maps: restore a copy of it"
+                "the only monitor's directory is gone from \(directory), and with it the cluster's maps: see `nacre mon rebuild`"
             )
         }
         guard
@@ -113,7 +113,7 @@ struct HostMonitor {
     }
 
     /// The monitor's name, derived from the host name. It is short enough for a numeric suffix.
-    private static var ownName: String {
+    static var ownName: String {
         let full = HostName.current, short = full.prefix { $0 != "." }
         return String((short.allSatisfy(\.isNumber) ? full[...] : short).prefix(MonitorBounds.name - 4))
     }

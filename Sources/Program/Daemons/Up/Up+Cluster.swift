@@ -27,7 +27,7 @@ struct ClusterContext: Sendable {
 
 extension Up {
     /// The name of the first monitor of a cluster.
-    private static let firstMonitor = "a"
+    static let firstMonitor = "a"
     /// The address of the monitor if the cluster is only for one host.
     private static let standardListen = Endpoint(host: "127.0.0.1", port: MonitorAddresses.port)
 
@@ -114,7 +114,7 @@ extension Up {
             throw CommandError(
                 errno: ENODEV,
                 "the monitor's directory \(monitorDirectory) is missing, and without it the OSDs are of no "
-                    + "use. Mount its disk, or restore a copy of it")
+                    + "use. Mount its disk, or see `nacre mon rebuild`")
         }
         let listen = monitorListen ?? Self.standardListen
         let isOpen = !listen.isLoopback

@@ -38,6 +38,7 @@ extension Up {
                 guard let id = disk.kind.id else { throw OSDDisks.cannotEncryptError(disk.path) }
                 try await clusterContext.diskKeys.createKey(of: id, for: disk.path)
                 try plan.disks.markForEncryption(name)
+                printMessage(DiskKeys.notice(for: disk.path))
             }
         } catch {
             for name in plan.newDisks { try plan.disks.forget(name) }

@@ -1,5 +1,6 @@
 import Authentication
 import ClusterMap
+import MapArchive
 import SecureTransport
 import Wire
 
@@ -12,6 +13,8 @@ import Wire
 package struct CephLoginTickets {
     private let keys: [Secret]
     private let isRequired: Bool
+    /// Part of each signed statement after a rebuild, so that earlier clients cannot log in again.
+    private let generation: String
 
     /// The size of a signature in bytes. The Linux kernel client has less than 500 bytes for its whole login.
     private static let size = 16
@@ -21,6 +24,7 @@ package struct CephLoginTickets {
         let monitors = Set(map.monitors.map(\.name) + [name]).sorted().compactMap { EntityName.monitor($0) }
         let entries = (monitors + [EntityName.administrator]).compactMap { records.entity($0) }
         let signers = entries.filter { Capabilities(words: $0.capabilities).allowsMonitor([.read, .execute]) }
+        generation = records.generation.map { " in generation \($0.id)" } ?? ""
         keys = signers.compactMap(\.secret)
         // Clients may still have the tickets of earlier releases, which prove nothing.
         isRequired = map.supports(.globalIDsInTickets) && !signers.isEmpty
@@ -47,7 +51,7 @@ package struct CephLoginTickets {
     }
 
     private func signatures(_ entity: String, _ number: UInt64) -> [Bytes] {
-        let statement = Bytes("login of \(entity) as client \(number)")
+        let statement = Bytes("login of \(entity) as client \(number)" + generation)
         return keys.map { Digest.hmac(statement, key: $0.bytes)[0..<Self.size] }
     }
 }

@@ -160,6 +160,9 @@ package struct CephPeers {
         // Every client may know its settings and the monitors.
         if name == "config" { return sendSettings(session, ifChanged: false) }
         guard let version = newestVersion(name, for: session) else { return [] }
+        // A client with a map from before a rebuild is fenced.
+        let have = Epoch(UInt32(clamping: max(subscription.start, 1) - 1))
+        if name == "osdmap", records.isBeforeRebuild(have) { return [] }
         guard version >= subscription.start, name == "monmap" || mayRead(session) else {
             clients[session]?.follows[name] = subscription
             return []
