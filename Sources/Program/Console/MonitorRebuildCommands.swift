@@ -39,7 +39,10 @@ struct MonitorBackupCommand: AsyncParsableCommand {
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "create", abstract: "Write one encrypted file from the running monitors.")
-        @Argument(help: "The file to write. An earlier backup there is replaced.") var file: String
+        @Option(
+            name: [.customShort("o"), .customLong("output")],
+            help: ArgumentHelp("The file to write. An earlier backup there is replaced.", valueName: "file"))
+        var file: String
         @OptionGroup var keys: KeyOptions
         @OptionGroup var options: ClientOptions
 

@@ -86,7 +86,7 @@ def test_all_monitors_are_lost_twice(hosts, workspace):
     images.add_family("rbd/vm")
     one.nacre("auth", "get-or-create", "client.early", "mon", "profile rbd")
     backup = ("monitors.backup", "--key-file", "monitors.key")
-    assert "keep it outside the cluster" in one.nacre("mon", "backup", *backup)
+    assert "keep it outside the cluster" in one.nacre("mon", "backup", "-o", *backup)
 
     # The backup becomes old. The third host misses a split and a pool.
     one.nacre("auth", "get-or-create", "client.late", "mon", "profile rbd")

@@ -71,7 +71,7 @@ def test_monitor_is_rebuilt_from_an_encrypted_disk(workspace):
     machine.up("--osds", "1", "--encrypt", "--osd-disk", machine.device(machine.drives[0]))
     machine.nacre("osd", "pool", "set", "rbd", "size", 1, "--yes-i-really-mean-it")
     backup = ("/root/monitors.backup", "--key-file", "/root/monitors.key")
-    machine.nacre("mon", "backup", *backup)
+    machine.nacre("mon", "backup", "-o", *backup)
     write_text(machine)
     machine.cut_power()
     boot(machine)

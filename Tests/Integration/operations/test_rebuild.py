@@ -92,13 +92,13 @@ def test_scheduled_backup_restores_the_keys(own_cluster, workspace):
     backup = cluster.nacre.extended("mon", "backup")
     assert "--keep" in backup.error("schedule", "nas", "1d", "--keep", 0, "--key-file", "key", status=errno.EINVAL)
     backup("schedule", "nas", "1d", "--keep", 2, "--key-file", "key")
-    assert "is not a backup" in backup.error("key", "--key-file", "key", status=errno.EEXIST)
+    assert "is not a backup" in backup.error("-o", "key", "--key-file", "key", status=errno.EEXIST)
     assert [(each["target"], each.get("key")) for each in backup.json("schedules")] == [("nas", None)]
 
     keyring = workspace / "service.keyring"
     cluster.nacre("auth", "get-or-create", "client.b", "mon", "profile backup", "osd", "profile rbd", "-o", keyring)
     as_service = ("--id", "b", "--keyring", keyring)
-    backup.error("stolen", "--key-file", "key", *as_service, status=errno.EACCES)
+    backup.error("-o", "stolen", "--key-file", "key", *as_service, status=errno.EACCES)
     cluster.start_daemon("backup", "backup", "serve", *as_service)
     wait_until("the oldest files are replaced", lambda: len(list(folder.iterdir())) == 2)
     assert "mon backup unschedule" in cluster.nacre.error("backup", "target", "rm", "nas", status=errno.EBUSY)
