@@ -5,6 +5,7 @@ import shutil
 
 import pytest
 from harness.disks import MIB, assert_same, random_bytes
+from harness.erasure import ErasurePool, Pool
 from harness.processes import kill_all, wait_until
 
 SURE = "--yes-i-really-mean-it"
@@ -90,10 +91,9 @@ def test_all_monitors_are_lost_twice(hosts, workspace):
 
     # The backup becomes old. The third host misses a split and a pool.
     one.nacre("auth", "get-or-create", "client.late", "mon", "profile rbd")
-    one.nacre("osd", "erasure-code-profile", "set", "small", "k=2", "m=1")
-    one.nacre("osd", "pool", "create", "coded", 4, 4, "erasure", "small", "--autoscale-mode", "off")
-    one.nacre("osd", "pool", "application", "enable", "coded", "rbd")
+    coded = ErasurePool(one.nacre, "coded", groups=4, domain="host")
     images.add_family("rbd/archive", "--data-pool", "coded")
+    coded.fold()
     three.process.stop()
     set_pg_num(one, "rbd", 80)
     one.nacre("osd", "pool", "create", "more", 8, "--autoscale-mode", "off")
@@ -126,6 +126,7 @@ def test_all_monitors_are_lost_twice(hosts, workspace):
     assert "Keys that come back: client.admin, osd.1." in output
     start_all(two, one, three)
     images.verify(one)
+    assert not coded.deep_scrub() and not Pool(one.nacre, "more").deep_scrub()
     images.add_generation("rbd/vm", "fourth")
 
     # An old monitor returns, in the place of a new one.

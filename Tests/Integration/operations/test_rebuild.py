@@ -80,6 +80,36 @@ def test_rebuild_from_old_maps_loses_no_pool_and_can_be_repeated(own_cluster, wo
 
 
 @pytest.mark.long
+def test_older_copy_with_new_epochs_does_not_replace_the_maps_of_osds(own_cluster, workspace):
+    cluster = own_cluster(monitors=1, encrypted=False)
+    cluster.stop("mon.a")
+    shutil.copytree(cluster.path / "mon.a", workspace / "copy")
+    cluster.start_monitor()
+    cluster.create_pool("late")
+    data = random_bytes(SIZE, "late")
+    cluster.create_image("late/disk", f"{SIZE // MIB}M")
+    cluster.write_image("late/disk", data)
+    cluster.stop("nbd", *(f"osd.{number}" for number in cluster.osds))
+    newest = cluster.nacre.json("osd", "stat")["epoch"]
+    cluster.kill()
+
+    shutil.rmtree(cluster.path / "mon.a")
+    shutil.move(workspace / "copy", cluster.path / "mon.a")
+    cluster.start_monitor()
+    while cluster.nacre.json("osd", "stat")["epoch"] <= newest:
+        cluster.nacre("osd", "set", "noscrub")
+        cluster.nacre("osd", "unset", "noscrub")
+    cluster.start_osds(wait=False)
+    assert all(cluster.daemons[f"osd.{number}"].wait() != 0 for number in cluster.osds)
+
+    cluster.kill()
+    shutil.rmtree(cluster.path / "mon.a")
+    assert "Pools: rbd, late." in rebuild_monitor(cluster)
+    cluster.start_again()
+    assert_same(cluster.read_image("late/disk"), data)
+
+
+@pytest.mark.long
 def test_scheduled_backup_restores_the_keys(own_cluster, workspace):
     cluster = own_cluster(monitors=1, encrypted=False)
     cluster.enable_auth()
