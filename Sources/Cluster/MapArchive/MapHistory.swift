@@ -25,7 +25,13 @@ package struct MapHistory: Sendable {
         }
         for epoch in Set(steps.keys).union([head.map.epoch]).sorted() where epoch > first.epoch {
             var step = steps[epoch] ?? map.unchanged(as: epoch)
-            if epoch == head.map.epoch { Self.addUnarchivedState(of: head.map, to: &step) }
+            if epoch == head.map.epoch {
+                // Otherwise the head's pools would hide a lost split, and date it wrongly.
+                guard map.changed(by: step).placesGroups(as: head.map) else {
+                    throw WireError("the history lacks epochs before \(epoch)")
+                }
+                Self.addUnarchivedState(of: head.map, to: &step)
+            }
             (map, steps[epoch]) = (map.changed(by: step), step)
             guard epoch != head.map.epoch || KnownEpoch(map) == KnownEpoch(head.map) else {
                 throw WireError("the history does not lead to the map of epoch \(epoch)")

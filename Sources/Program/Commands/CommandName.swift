@@ -76,7 +76,7 @@ package struct CommandName {
     /// Commands that must not be suggested after a typing error.
     private static let destructiveCommands: Set<String> = [
         "balance", "break", "delete", "destroy", "down", "drain", "lost", "mark-unfound-lost", "move", "out", "purge",
-        "remove",
+        "rebuild", "remove",
         "reweight", "reweight-subtree", "rm", "rollback", "setcrushmap", "truncate", "tunables",
     ]
 
