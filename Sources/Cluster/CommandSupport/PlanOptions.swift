@@ -32,7 +32,9 @@ package struct PlanOptions: ParsableArguments {
     }
 
     /// For a command that the monitors plan and log. Returns what to send it with; nil after a dry run.
-    package func admitting(_ command: String, _ arguments: [String: String], to monitors: Administration, output: Output)
+    package func admitting(
+        _ command: String, _ arguments: [String: String], to monitors: Administration, output: Output
+    )
         async throws(CommandError) -> Administration?
     {
         guard dryRun else { return monitors.expecting(expectedDigest) }

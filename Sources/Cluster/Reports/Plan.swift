@@ -47,7 +47,7 @@ package struct Plan: ReadableReport, Equatable, Sendable {
         digest = Self.hash([command, "\(undoSeconds != nil)"] + lists.flatMap { ["\($0.count)"] + $0 })
     }
 
-    /// FNV-1a. It only has to notice accidents: whoever confirms a plan may run the command anyway.
+    /// FNV-1a. It only has to notice accidents: a user who confirms a plan may run the command anyway.
     private static func hash(_ lines: [String]) -> String {
         let value = lines.joined(separator: "\n").utf8.reduce(UInt64(0xcbf2_9ce4_8422_2325)) {
             ($0 ^ UInt64($1)) &* 0x100_0000_01b3

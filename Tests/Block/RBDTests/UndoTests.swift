@@ -173,11 +173,34 @@ private struct UndoBench {
         #expect(try await b.entries.isEmpty && b.imageObjects == [])
     }
 
-    /// Ceph's clients move an image with its snapshots and clones to the trash.
+    /// Without `undo_period`, they would have refused to remove it.
+    @Test func imageOfCephWithSnapshotsNeverExpires() async throws {
+        let b = try await UndoBench()
+        try await b.images.moveToTrash(
+            "disk", keptUntil: Timestamp(seconds: 1 + DaemonOption.undoMarkSeconds, nanoseconds: 2))
+        try await b.expire()
+        #expect(try await b.entries.map(\.record.isPermanent) == [true])
+        try await b.undo(b.id(.image))
+        #expect(try await b.has("disk", at: "s", old))
+    }
+
+    @Test func shorterPeriodLeavesEarlierImagesOfCeph() async throws {
+        let b = try await UndoBench()
+        try await b.images.removeSnapshot("s", of: "disk")
+        try await b.images.moveToTrash(
+            "disk", keptUntil: Timestamp(seconds: 1 + DaemonOption.undoMarkSeconds, nanoseconds: 2))
+        try await b.expire(at: 2)
+        #expect(try await UndoReaper(b.store).freeExpired(period: 5, now: 100) == [])
+        #expect(try await b.kinds == [.image])
+        try await b.expire(at: 101)
+        #expect(try await b.entries.isEmpty && b.imageObjects == [])
+    }
+
+    /// Ceph's clients move an image that has clones to the trash.
     @Test(arguments: [false, true]) func imageOfCephExpiresUnlessTheTrashIsTheUsers(isUsers: Bool) async throws {
         let b = try await UndoBench()
-        try await b.images.protectSnapshot("s", of: "disk", true)
         try await b.bench.clone("disk", to: "kid")
+        try await b.images.removeSnapshot("s", of: "disk")
         if isUsers { try await b.images.setForPool("rbd_move_to_trash_on_remove", to: "true") }
         try await b.images.moveToTrash(
             "disk", keptUntil: Timestamp(seconds: 1 + DaemonOption.undoMarkSeconds, nanoseconds: 2))
@@ -308,7 +331,7 @@ private struct UndoBench {
         try await b.images.remove("kid")
         try await b.undo(b.id(.snapshot))
         let info = try await b.images.info(ofID: parent.id)
-        try await ImageClones(b.store).clone(
+        _ = try await ImageClones(b.store).clone(
             b.images.find("s", info), of: info, to: "copy", in: b.store, options: nil
         ) { _ in }
         #expect(try await b.has("copy", old))

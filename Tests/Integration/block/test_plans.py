@@ -12,7 +12,9 @@ def ids(plan, part="losses"):
 
 
 def audit(cluster, digest):
-    return [line["message"] for line in cluster.nacre.json("log", "last", 500, "info", "audit") if digest in line["message"]]
+    return [
+        line["message"] for line in cluster.nacre.json("log", "last", 500, "info", "audit") if digest in line["message"]
+    ]
 
 
 def test_removal_is_planned_and_logged(cluster, images):
@@ -48,7 +50,9 @@ def test_stale_plan_changes_no_other_image(images):
     digest = images.rbd.json("snap", "rollback", "shop@nightly", "--dry-run")["digest"]
     images.rbd("rename", "shop", "old")
     images.rbd("rename", "new", "shop")
-    assert "nothing was changed" in images.rbd.error("snap", "rollback", "shop@nightly", "--plan", digest, status=errno.ESTALE)
+    assert "nothing was changed" in images.rbd.error(
+        "snap", "rollback", "shop@nightly", "--plan", digest, status=errno.ESTALE
+    )
     images.check("shop", data)
 
     digest = images.rbd.json("snap", "purge", "shop", "--dry-run")["digest"]
@@ -92,6 +96,14 @@ def test_removed_target_is_no_backup(images, add_target, workspace):
         assert "No backup of it is recorded" in images.rbd(*words, "--dry-run")
 
 
+def test_purge_of_objects_is_planned_without_its_confirmation(images):
+    images.rados("put", "o", __file__)
+    assert [item["kind"] for item in images.nacre.json("rados", "purge", images.pool, "--dry-run")["losses"]] == [
+        "objects"
+    ]
+    assert images.rados.lines("ls") == ["o"]
+
+
 @pytest.mark.parametrize(
     ("command", "kinds"),
     [
@@ -110,20 +122,23 @@ def test_removed_target_is_no_backup(images, add_target, workspace):
         ("rados rm o", ["object"]),
         ("rados truncate o 1", ["data"]),
         ("rados clearomap o", ["omap"]),
-        ("rados purge POOL", ["objects"]),
     ],
 )
 def test_dry_run_writes_nothing(module_images, furnished, command, kinds):
     program, *words = command.replace("POOL", module_images.pool).split()
-    run = module_images.nacre.extended("rados") if "rados purge" in command else getattr(module_images, program)
+    run = getattr(module_images, program)
     assert [item["kind"] for item in run.json(*words, "--dry-run")["losses"]] == kinds
-    run.error(*words, "--plan", "0" * 16, *(["--yes-i-really-really-mean-it"] if "rados purge" in command else []))
+    run.error(*words, "--plan", "0" * 16, status=errno.ESTALE)
     assert state(module_images) == furnished
 
 
 def state(images):
     listings = ["ls -l", "trash ls", "group snap ls g", "attachment ls a", "snap schedule ls --image a"]
-    return [images.rbd.json(*words.split()) for words in listings], images.rados.json("stat", "o"), images.data_objects()
+    return (
+        [images.rbd.json(*words.split()) for words in listings],
+        images.rados.json("stat", "o"),
+        images.data_objects(),
+    )
 
 
 @pytest.fixture(scope="module")
@@ -131,8 +146,14 @@ def furnished(module_images):
     images = module_images
     for name in "a", "b":
         images.create(name, "8M")
-    for words in "snap create a@s", "group create g", "group image add g a", "group snap create g@s", "attachment add a holder":
+    for words in (
+        "snap create a@s",
+        "group create g",
+        "group image add g a",
+        "group snap create g@s",
+        "attachment add a holder",
+    ):
         images.rbd(*words.split())
-    images.rados("truncate", "o", 10)
+    images.rados("put", "o", __file__)
     yield state(images)
     images.rbd("attachment", "rm", "a", "holder")

@@ -4,7 +4,7 @@ import errno
 
 import pytest
 from harness.ceph import admit
-from harness.disks import MIB
+from harness.disks import MIB, wait_until_closed
 from harness.error_advice import follow, printed
 from harness.processes import wait_until
 
@@ -129,3 +129,31 @@ def test_ceph_uses_its_trash_and_works_beside_kept_things(images, workspace):
     rbd("snap", "rm", "disk@s")
     ceph.rbd("--rbd-move-to-trash-on-remove=false", "rm", "disk")
     assert entries(images) == {} and images.data_objects() == []
+
+
+def test_pool_brings_back_the_pools_that_its_images_need(images):
+    nacre, rbd, cluster = images.nacre, images.rbd, images.cluster
+    pools = ["vms", "gold", "data", "other"]
+    for pool in pools:
+        cluster.create_pool(pool, 1)
+    rbd("create", "gold/template", "--size", "1M")
+    rbd("create", "vms/split", "--size", "1M", "--data-pool", "data")
+    for image in "gold/template", "vms/split":
+        cluster.write_image(image, OLD)
+        wait_until_closed(rbd, image)
+    rbd("snap", "create", "gold/template@s")
+    rbd("clone", "gold/template@s", "vms/clone")
+    for pool in pools:
+        nacre("osd", "pool", "delete", pool, pool, "--yes-i-really-really-mean-it")
+    ids = {row["name"]: row["id"] for row in nacre.json("undo", "ls")}
+
+    cluster.create_pool("gold", 1)
+    message = nacre.error("undo", ids["vms"], status=errno.EEXIST)
+    refusal = nacre.error("undo", "forget", ids["gold"], status=errno.EBUSY)
+    assert "vms" in refusal
+    nacre("osd", "pool", "rename", "gold", "newer")
+    follow(nacre, message, "undo")
+    assert cluster.content("vms/clone") == cluster.content("vms/split") == OLD
+    nacre.error("undo", ids["vms"], status=errno.ENOENT)
+    nacre("undo", "forget", ids["other"])
+    assert nacre.json("undo", "ls") == []

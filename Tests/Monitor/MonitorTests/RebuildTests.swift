@@ -5,6 +5,7 @@ import MapArchive
 import Monitor
 import MonitorBackup
 import Protocol
+import Sites
 import Testing
 import Wire
 
@@ -311,10 +312,10 @@ import Wire
     }
 
     @Test func writersOfEarlierPoolsGetNoVoteWithoutALink() throws {
-        try run(old, "mirror voters", ["pool": "rbd"])
+        try run(old, "mirror voters", ["pool": "rbd"], input: MirrorRequest.voters.input)
         let world = try rebuilt()
-        #expect(try reply(world, "mirror voters", ["pool": "rbd"]).errno == ENOTCONN)
+        #expect(try reply(world, "mirror voters", ["pool": "rbd"], input: MirrorRequest.voters.input).errno == ENOTCONN)
         try run(world, "osd pool create", ["pool": "vms", "pg_num": "8"])
-        try run(world, "mirror voters", ["pool": "vms"])
+        try run(world, "mirror voters", ["pool": "vms"], input: MirrorRequest.voters.input)
     }
 }

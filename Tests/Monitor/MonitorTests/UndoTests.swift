@@ -61,8 +61,8 @@ import Wire
         let (before, schedules) = (world.map.pools, Bytes("schedules/1"))
         try delete()
         try world.restart()
-        report(used: 0.1)
-        #expect(try status.pools.map(\.name) == ["rbd"] && world.core.records[schedules] == nil)
+        #expect(
+            world.core.records.keptPools(in: world.map).map(\.name) == ["rbd"] && world.core.records[schedules] == nil)
         #expect(try String(world.run("osd pool ls").output) == "[]")
         for name in ["rbd", "@1"] {
             #expect(try world.run("osd pool get", ["pool": name, "var": "size"]).errno == ENOENT)
@@ -86,6 +86,17 @@ import Wire
         if isForgotten { #expect(try world.run(UndoRequest.forgetPool, byID).errno == 0) } else { world.holdUp(20_000) }
         #expect(world.map.pools.isEmpty && world.core.records.withPrefix(Bytes("undo/")).isEmpty)
         #expect(try world.run(UndoRequest.restorePool, byID).errno == ENOENT)
+    }
+
+    @Test func otherPoolsWaitUntilARestoredOneHasWhatItNeeds() throws {
+        #expect(try set("100").errno == 0 && world.run("osd pool create", ["pool": "data"]).errno == 0)
+        for name in ["rbd", "data"] { try delete(name) }
+        #expect(try world.run(UndoRequest.restorePool, byID).errno == 0)
+        world.holdUp(200_000)
+        #expect(try world.map.pools.count == 2 && world.run(UndoRequest.forgetPool, ["poolid": "2"]).errno == EBUSY)
+        #expect(try world.run(UndoRequest.restorePool, ["poolid": "1", "complete": "true"]).errno == 0)
+        world.holdUp(2000)
+        #expect(world.map.pools.count == 1 && world.core.records.withPrefix(Bytes("undo/")).isEmpty)
     }
 
     @Test func undoingNeedsRightsToTheOriginal() throws {

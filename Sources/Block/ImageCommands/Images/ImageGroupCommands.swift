@@ -56,7 +56,8 @@ struct ImageGroupCommand: AsyncParsableCommand {
                 let plan = Plan(
                     planner.command, targets: [item],
                     losses: [item] + snapshots.map { planner.item(group: group.image, id: id, at: $0) },
-                    notes: ["Its images stay."])
+                    notes: ["Its images stay."],
+                    undoSeconds: snapshots.isEmpty ? nil : try await planner.images.undoPeriod())
                 try await planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
                     try await pinned.remove(group.image)
                 }
@@ -292,7 +293,7 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
                 let items = found.map { planner.item(group: group.image, id: id, at: $0) }
                 let plan = Plan(
                     planner.command, targets: items, losses: items, notes: ["The images keep their data."],
-                    undoSeconds: try await planner.undoSeconds)
+                    undoSeconds: try await planner.images.undoPeriod())
                 try await planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
                     try await pinned.removeSnapshot(snapshot, of: group.image)
                 }

@@ -26,6 +26,7 @@ extension RBDCommand {
             var target: String?
             @OptionGroup var destination: DestinationOptions
             @OptionGroup var layout: LayoutOptions
+            @OptionGroup var planOptions: PlanOptions
             @OptionGroup var clientOptions: ClientOptions
             private var specs: (old: ImageSpec, new: ImageSpec?) {
                 get throws(CommandError) {
@@ -50,13 +51,18 @@ extension RBDCommand {
                 let request = try layout.layout
                 try await clientOptions.rbd { cluster in
                     let images = try await cluster.images(in: spec.place)
-                    let options = try request.options(like: try await images.info(spec.image).header.layout)
-                    let location = target?.place ?? spec.place
-                    try await cluster.migrator(spec.place).prepare(
-                        spec.image, to: target == spec ? nil : target?.image,
-                        in: try await cluster.images(in: location),
-                        options: options)
-                    if let clients = try? await cluster.clientsCutOff(byMigrationOf: spec.image, in: images) {
+                    let info = try await images.info(spec.image)
+                    let options = try request.options(like: info.header.layout)
+                    let destination = try await cluster.images(in: target?.place ?? spec.place)
+                    let planner = ImagePlanner("rbd migration prepare", images, of: cluster)
+                    let plan = try await planner.plan(preparingMigrationOf: info)
+                    try await planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
+                        try await cluster.migrator(spec.place).prepare(
+                            spec.image, to: target == spec ? nil : target?.image, in: destination, options: options)
+                    }
+                    if !planOptions.dryRun,
+                        let clients = try? await cluster.clientsCutOff(byMigrationOf: spec.image, in: images)
+                    {
                         Notice.printMessage(
                             "the commit would cut off \(clients): give it access to the new place first")
                     }
@@ -87,14 +93,13 @@ extension RBDCommand {
             @OptionGroup var target: ImageOptionsGroup
             @Flag(help: "Also if that cuts off clients whose keys do not allow the new place.") var force = false
             @OptionGroup var progress: ProgressOptions
+            @OptionGroup var planOptions: PlanOptions
             @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 let spec = try target.imageSpec
                 try await clientOptions.rbd { cluster in
-                    try await cluster.requireClientsToFollow(migrationOf: spec, isForced: force)
-                    try await progress.runInterruptible("Commit image migration") {
-                        try await cluster.migrator(spec.place).commit(spec.image, progress: $0)
-                    }
+                    try await cluster.commitMigration(
+                        of: spec, isForced: force, progress, planOptions, clientOptions.output)
                 }
             }
         }
@@ -121,17 +126,24 @@ extension Cluster {
     /// Migrates images out of a pool or namespace.
     func migrator(_ location: PoolSpec) async throws -> ImageMover { ImageMover(in: try await existingPool(location)) }
 
-    /// Throws EPERM if a commit would cut clients off. With `isForced`, it only names them.
-    func requireClientsToFollow(migrationOf spec: ImageSpec, isForced: Bool) async throws {
-        guard let clients = try await clientsCutOff(byMigrationOf: spec.image, in: images(in: spec.place)) else {
-            return
-        }
-        guard isForced else {
+    /// Throws EPERM if the commit would cut clients off. With `isForced`, it only names them.
+    func commitMigration(
+        of spec: ImageSpec, isForced: Bool, _ progress: ProgressOptions, _ planOptions: PlanOptions, _ output: Output
+    ) async throws {
+        let planner = try await ImagePlanner("rbd migration commit", in: spec.place, of: self)
+        let clients = try await clientsCutOff(byMigrationOf: spec.image, in: planner.images)
+        if let clients, !isForced {
             throw CommandError(
                 errno: EPERM,
                 "the commit of '\(spec)' would cut off \(clients): give it access to the new place, or add --force")
         }
-        Notice.printMessage("this cuts off \(clients)")
+        let plan = await planner.plan(committingMigrationOf: spec.image, cuttingOff: clients)
+        try await planOptions.carryOut(plan, by: planner, output: output) {
+            if let clients { Notice.printMessage("this cuts off \(clients)") }
+            try await progress.runInterruptible("Commit image migration") {
+                try await self.migrator(spec.place).commit(spec.image, progress: $0)
+            }
+        }
     }
 }
 

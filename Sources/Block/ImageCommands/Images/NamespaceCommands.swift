@@ -17,7 +17,9 @@ struct NamespaceCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let location = try location.spec
-            try await clientOptions.withNamespaces(of: location) { try await $0.create(location.namespace, inside: $1) }
+            try await clientOptions.withNamespaces(of: location) { namespaces, inside, _ in
+                try await namespaces.create(location.namespace, inside: inside)
+            }
         }
     }
 
@@ -46,10 +48,18 @@ struct NamespaceCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Remove a namespace that has no images.", aliases: ["remove"])
         @OptionGroup var location: PoolSpecOptions
+        @OptionGroup var planOptions: PlanOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let location = try location.spec
-            try await clientOptions.withNamespaces(of: location) { try await $0.remove(location.namespace, inside: $1) }
+            try await clientOptions.withNamespaces(of: location) { namespaces, inside, cluster in
+                try await namespaces.require(location.namespace)
+                let planner = ImagePlanner("rbd namespace rm", Images(pool: inside), of: cluster)
+                let plan = try await planner.planRemovingNamespace()
+                try await planOptions.carryOut(plan, by: planner, output: clientOptions.output) {
+                    try await namespaces.remove(location.namespace, inside: inside)
+                }
+            }
         }
     }
 }
@@ -57,14 +67,15 @@ struct NamespaceCommand: AsyncParsableCommand {
 extension ClientOptions {
     /// Runs `body` with the namespaces of a pool, and with a pool handle for the named namespace.
     fileprivate func withNamespaces(
-        of location: PoolSpec, _ body: (Namespaces, RADOSPool) async throws -> Void
+        of location: PoolSpec, _ body: (Namespaces, RADOSPool, Cluster) async throws -> Void
     ) async throws {
         guard !location.namespace.isEmpty else {
             throw CommandError(errno: EINVAL, "no namespace is named: give pool/namespace or --namespace")
         }
         try await rbd { cluster in
             try await body(
-                Namespaces(pool: try await cluster.pool(named: location.pool)), try await cluster.pool(location))
+                Namespaces(pool: try await cluster.pool(named: location.pool)), try await cluster.pool(location),
+                cluster)
         }
     }
 }

@@ -87,15 +87,15 @@ struct ImageTaskCommand: AsyncParsableCommand {
             struct Commit: AsyncParsableCommand {
                 static let configuration = CommandConfiguration(
                     commandName: "commit", abstract: "Remove the old image.")
+                @OptionGroup var planOptions: PlanOptions
                 @OptionGroup var target: ImageOptionsGroup
                 @OptionGroup var clientOptions: ClientOptions
                 func run() async throws {
                     let spec = try target.imageSpec
                     try await clientOptions.rbd { cluster in
-                        try await Interruption.cancelingOnSignal {
-                            try await cluster.requireClientsToFollow(migrationOf: spec, isForced: false)
-                            try await cluster.migrator(spec.place).commit(spec.image, progress: nil)
-                        }
+                        try await cluster.commitMigration(
+                            of: spec, isForced: false, .hidden, planOptions, clientOptions.output)
+                        guard !planOptions.dryRun else { return }
                         clientOptions.printTask("migrate commit", "Committing image migration for", of: spec)
                     }
                 }

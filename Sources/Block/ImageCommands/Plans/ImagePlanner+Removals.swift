@@ -9,10 +9,12 @@ import Wire
 extension ImagePlanner {
     func plan(_ removal: ChangePreview.Removal) async throws -> Plan {
         guard let info = removal.info else { return Plan(command, targets: [item(removal)], losses: []) }
+        let period = removal.isIncomplete ? nil : try await images.undoPeriod(of: info)
+        let clones = period == nil ? try await removedClones(of: info) ?? [] : []
         return Plan(
-            command, targets: [item(removal)], losses: losses(removal), users: try await users(of: info),
+            command, targets: [item(removal)], losses: losses(removal) + clones, users: try await users(of: info),
             stops: mirror(of: info), notes: try await refusalWhileOpen([info]) + backups(of: info),
-            undoSeconds: try await undoSeconds)
+            undoSeconds: period)
     }
 
     func plan(movingToTrash info: ImageInfo, keptUntil expiry: Timestamp) async throws -> Plan {
@@ -49,7 +51,7 @@ extension ImagePlanner {
     {
         Plan(
             command, targets: [place], losses: removals.flatMap(losses), notes: refusals.map { "Not removed: \($0)." },
-            undoSeconds: isScheduled ? nil : try await undoSeconds)
+            undoSeconds: isScheduled ? nil : try await images.undoPeriod())
     }
 
     /// The plan of a new purge schedule for these trashes. Its losses are those of the first purge.

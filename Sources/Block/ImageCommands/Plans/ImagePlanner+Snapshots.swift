@@ -36,7 +36,8 @@ extension ImagePlanner {
             }
         return Plan(
             command, targets: [target], losses: snapshots.map { item($0, of: info) }, users: readers,
-            stops: readers.isEmpty ? [] : ["Their reads will fail."], notes: notes, undoSeconds: try await undoSeconds)
+            stops: readers.isEmpty ? [] : ["Their reads will fail."], notes: notes,
+            undoSeconds: try await images.undoPeriod(of: info, at: snapshots.first))
     }
 
     /// For one image, or for all of a `group`.
@@ -51,7 +52,8 @@ extension ImagePlanner {
                 "The size of '\(label(info.name))' changes from \(TextFormat.bytes(info.header.size.rawValue)) to "
                     + "\(TextFormat.bytes(snapshot.size.rawValue)).")
         }
-        let undo = try await undoSeconds
+        // An interrupted rollback has no state that could be kept.
+        let undo = images.allSatisfy { $0.info.header.rollingBack != nil } ? nil : try await self.images.undoPeriod()
         return Plan(
             command, targets: group.map { [$0] } ?? images.map { item($0.snapshot, of: $0.info) },
             losses: images.map { changes(of: $0.info, since: $0.snapshot) }, users: names,
@@ -68,7 +70,7 @@ extension ImagePlanner {
         return Plan(
             command, targets: [item(info)], losses: [end], users: try await users(of: info),
             stops: ["A partition or a file system that reaches beyond the new end is damaged."],
-            undoSeconds: try await undoSeconds)
+            undoSeconds: try await images.undoPeriod())
     }
 
     /// `extent` says which parts are written.

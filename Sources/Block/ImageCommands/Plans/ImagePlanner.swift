@@ -7,7 +7,7 @@ import Wire
 /// Words the plans of commands on the images of one pool or namespace. `ChangePreview` has the rules.
 struct ImagePlanner: Sendable {
     let cluster: Cluster
-    let images: Images
+    private let pool: any ObjectPool
     /// The words of the command, such as `rbd rm`.
     let command: String
 
@@ -16,13 +16,11 @@ struct ImagePlanner: Sendable {
     }
 
     init(_ command: String, _ images: Images, of cluster: Cluster) {
-        (self.command, self.images, self.cluster) = (command, images, cluster)
+        (self.command, pool, self.cluster) = (command, images.store.pool, cluster)
     }
 
+    var images: Images { Images(pool: pool) }
     var preview: ChangePreview { ChangePreview(images.store) }
-
-    /// How long `nacre undo` would keep what these commands remove.
-    var undoSeconds: UInt64? { get async throws { nil } }
 
     // MARK: Items
 

@@ -88,6 +88,9 @@ struct UndoCommand: AsyncParsableCommand {
         func run() async throws {
             try await clientOptions.rbd { cluster in
                 let status = try await cluster.undoStatus()
+                if let pool = try await PoolRestorer(cluster: cluster, output: clientOptions.output).unfinished(id) {
+                    return try await restore(pool, cluster)
+                }
                 switch try await KeptThing(id, in: cluster, status) {
                 case .pool(let pool): try await restore(pool, cluster)
                 case .entry(let entry, let store, let place): try await restore(entry, store, place, cluster, status)
@@ -96,13 +99,14 @@ struct UndoCommand: AsyncParsableCommand {
         }
 
         private func restore(_ pool: UndoStatus.KeptPool, _ cluster: Cluster) async throws {
-            guard try await !cluster.pools().contains(where: { $0.name == pool.name }) else {
+            guard try await !cluster.pools().contains(where: { $0.name == pool.name && $0.id.rawValue != pool.poolId })
+            else {
                 throw CommandError(errno: EEXIST, "another pool has the name '\(pool.name)' now: rename that one first")
             }
-            let plan = Plan("undo", targets: [pool.item], losses: [], notes: ["It brings back \(pool.victim.text)."])
+            let note = "It brings back \(pool.victim.text), and the deleted pools that its images need."
+            let plan = Plan("undo", targets: [pool.item], losses: [], notes: [note])
             try await planOptions.carryOut(plan, in: cluster, output: clientOptions.output) {
-                clientOptions.output.printMessage(
-                    try await cluster.administration.sendChange(UndoRequest.restorePool, ["poolid": "\(pool.poolId)"]))
+                try await PoolRestorer(cluster: cluster, output: clientOptions.output).restore(pool)
             }
         }
 
@@ -142,7 +146,14 @@ struct UndoCommand: AsyncParsableCommand {
                     things.append(try await KeptThing(id, in: cluster, status))
                 }
                 let items = things.map(\.item)
-                let plan = Plan("undo forget", targets: items, losses: items)
+                let snapshots = things.flatMap { thing -> [Plan.Item] in
+                    guard case .entry(let entry, let store, _) = thing, entry.record.keepsImage else { return [] }
+                    let planner = ImagePlanner("undo forget", Images(store), of: cluster)
+                    return entry.images.flatMap { info in
+                        info.header.visibleSnapshots.map { planner.item($0, of: info) }
+                    }
+                }
+                let plan = Plan("undo forget", targets: items, losses: items + snapshots)
                 try await planOptions.carryOut(plan, in: cluster, output: clientOptions.output) {
                     for thing in things {
                         switch thing {
@@ -191,7 +202,7 @@ extension UndoStatus.KeptPool {
 }
 
 extension UndoEntry {
-    fileprivate func item(in store: ImageStore) -> Plan.Item {
+    func item(in store: ImageStore) -> Plan.Item {
         Plan.Item("undo-entry", id: record.id, name: name(in: store), kind)
     }
 }

@@ -98,7 +98,7 @@ package struct UndoSweeper {
     private mutating func giveUp(among entries: [(ImageStore, UndoEntry)], _ status: UndoStatus) async throws {
         let (short, began) = (status.shortages.map(\.poolId), ContinuousClock.now)
         guard began >= nextChoice else { return }
-        let entries = entries.filter { Self.hasData($1, $0, in: short) }
+        let entries = entries.filter { !$1.record.isPermanent && Self.hasData($1, $0, in: short) }
         let candidates = entries.map { store, entry in
             UndoVictims.Candidate(.init(id: entry.record.id, text: entry.text(in: store)), since: entry.record.created)
             {

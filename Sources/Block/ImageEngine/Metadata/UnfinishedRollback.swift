@@ -28,9 +28,9 @@ package struct UnfinishedRollback: Sendable {
 
     /// The error of an operation that must wait for it.
     package var refusal: RBDError {
-        let again = undoID == nil ? "rbd snap rollback \(target)" : command
+        let again = undoID == nil ? "'rbd snap rollback \(target)'" : "'\(command)'"
         return RBDError(
             errno: Errno.busy,
-            "image '\(label)' is being rolled back: wait until that finishes, or run '\(again)' if it was interrupted")
+            "image '\(label)' is being rolled back: wait until that finishes, or run \(again) if it was interrupted")
     }
 }

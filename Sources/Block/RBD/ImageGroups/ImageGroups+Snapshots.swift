@@ -89,7 +89,7 @@ extension ImageGroups {
                 errno: Errno.noEntry,
                 "group snapshot '\(displayName(name))@\(ImageSpec.displayName(snapshot))' does not exist")
         }
-        guard found.id == pin?.snapshot ?? found.id else { throw .replaced("\(displayName(name))@\(snapshot)") }
+        guard found.id == pin?.snapshotID ?? found.id else { throw .replaced("\(displayName(name))@\(snapshot)") }
         return found
     }
 

@@ -12,7 +12,7 @@ public struct ImageGroups: Sendable {
     /// The pool's id, which is part of RBD's entries.
     let pool: PoolID
     /// The ids that the names of a group and of its snapshot must still stand for.
-    var pin: (group: String, snapshot: String?)?
+    var pin: (group: String, snapshotID: String?)?
 
     /// The groups in the same pool and namespace as `images`.
     public init(_ images: Images, pool: PoolID) { (store, self.pool) = (images.store, pool) }

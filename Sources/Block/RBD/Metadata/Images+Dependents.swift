@@ -6,9 +6,9 @@ import Wire
 extension Images {
     /// All images of this pool and namespace with their headers, including those in the trash. Images that are being
     /// made or removed may be missing.
-    private func listImagesIncludingTrash() async throws(RBDError) -> [ImageInfo] {
+    package func listImagesIncludingTrash() async throws(RBDError) -> [ImageInfo] {
         let named = try await identities().map { (name: $0.name, id: $0.id) }
-        let kept = try await UndoIndex(store).records().filter(\.isInTrash).map(\.id)
+        let kept = try await UndoIndex(store).records().filter(\.isExpiringTrash).map(\.id)
         let trashed = try await trash().filter { !kept.contains($0.id) }.map { (name: $0.entry.name, id: $0.id) }
         return try await (named + trashed).concurrentMap { image async throws(RBDError) -> ImageInfo? in
             try await store.info(withID: image.id, image.name)

@@ -55,7 +55,7 @@ public struct Namespaces: Sendable {
             on: ImageNaming.directory, "")
         do throws(RBDError) {
             let kept = try await UndoIndex(inner).records()
-            try await requireEmpty(name, inner, but: kept.count(where: \.isInTrash))
+            try await requireEmpty(name, inner, but: kept.count(where: \.isExpiringTrash))
             if !kept.isEmpty {
                 try await UndoReaper(inner).freeAll()
                 try await requireEmpty(name, inner, but: 0)

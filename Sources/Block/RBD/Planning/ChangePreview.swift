@@ -13,6 +13,8 @@ package struct ChangePreview: Sendable {
         package let id: String
         /// Nil if no data would be lost, because only a name or an entry of the trash is removed.
         package var info: ImageInfo?
+        /// True if its creation has not finished.
+        package var isIncomplete = false
     }
 
     private let store: ImageStore
@@ -32,7 +34,7 @@ package struct ChangePreview: Sendable {
         guard let info = try await store.info(withID: claim.id, name) else { return Removal(name: name, id: claim.id) }
         if !info.header.isBeingRemoved { try AttachmentRegistry(store).requireDetached(info.header, name) }
         try await requireRemovable(info, isCreating: claim.isCreating)
-        return Removal(name: name, id: claim.id, info: info)
+        return Removal(name: name, id: claim.id, info: info, isIncomplete: claim.isCreating)
     }
 
     package func moveToTrash(of name: Name) async throws(RBDError) -> ImageInfo {
@@ -88,10 +90,8 @@ package struct ChangePreview: Sendable {
     ) async throws(RBDError) -> [ImageSnapshot] {
         guard !info.header.snapshots.isEmpty else { return [] }
         let cloned = Set(try await ImageClones(store).children(of: info).filter { !gone.contains($0.id) }.map(\.snap))
-        // A removal first takes away the snapshots of killed copies, and the hidden ones without clones.
-        return try await ImageRemover(store).snapshotsThatStay(of: info, cloned: cloned).filter {
-            !$0.isOfCopy && (!$0.isHidden || cloned.contains($0.id))
-        }
+        // A removal first takes away the snapshots of killed copies.
+        return try await ImageRemover(store).snapshotsThatStay(of: info, cloned: cloned).filter { !$0.isOfCopy }
     }
 
     private func requireRemovable(
@@ -139,5 +139,7 @@ package struct ChangePreview: Sendable {
 
 extension ImageHeader {
     /// The snapshots that users and their schedules have taken of this image alone.
-    package var visibleSnapshots: [ImageSnapshot] { snapshots.filter { !$0.isHidden && !$0.isTemporary && !$0.isOfGroup } }
+    package var visibleSnapshots: [ImageSnapshot] {
+        snapshots.filter { !$0.isHidden && !$0.isTemporary && !$0.isOfGroup }
+    }
 }

@@ -52,7 +52,7 @@ struct KeptClones: Sendable {
             let clone = try await there.info(withID: child.id, Name(child.id))
         else { return .user }
         let clones = ImageClones(there)
-        if let entry = try await UndoIndex(there).entry(ofImage: child.id) {
+        if let entry = try await UndoIndex(there).entry(ofImage: child.id), !entry.record.isPermanent {
             let own = try await clones.clones(of: clone.id, clone.name, at: nil).children
             let isRead = try await !KeptClones(there).live(among: own, of: clone.id, depth: depth + 1).isEmpty
             return isRead ? .user : .keptImage(there, entry)

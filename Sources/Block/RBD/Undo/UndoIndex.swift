@@ -6,7 +6,7 @@ import Wire
 /// The records of `nacre undo` in one pool or namespace.
 package struct UndoIndex: Sendable {
     private let store: ImageStore
-    /// `undo_period`, after which the images that Ceph's clients have removed expire. Without it, they stay.
+    /// `undo_period`, for the images that Ceph's clients have removed since the last `recordExpiries`. Without it, they stay.
     private let period: UInt64?
 
     package init(_ store: ImageStore, period: UInt64? = nil) { (self.store, self.period) = (store, period) }
@@ -65,12 +65,34 @@ package struct UndoIndex: Sendable {
     private func ofCephClients(_ trash: [(id: String, entry: TrashEntry)]) async throws(RBDError) -> [UndoRecord] {
         let marked = trash.filter(\.entry.hasUndoMark)
         guard !marked.isEmpty, try await hasOwnTrashSetting() == false else { return [] }
-        return marked.map { id, entry in
+        return try await marked.concurrentMap { image async throws(RBDError) -> UndoRecord in
+            let (id, entry) = image, isPermanent = try await hasSnapshotsOfUsers(id, entry.name)
+            let expiry = try await recordedExpiry(of: id, entry) ?? period.map { UInt64(entry.deleted.seconds) + $0 }
             var record = UndoRecord(
                 .image, id: id, name: entry.name, images: [id], created: entry.deleted,
-                expires: period.map { UInt64(entry.deleted.seconds) + $0 } ?? UInt64(entry.keptUntil.seconds))
-            (record.trashEntry, record.isInTrash) = (entry, true)
+                expires: (isPermanent ? nil : expiry) ?? UInt64(entry.keptUntil.seconds))
+            (record.trashEntry, record.isInTrash, record.isPermanent) = (entry, true, isPermanent)
             return record
+        }
+    }
+
+    private func hasSnapshotsOfUsers(_ id: String, _ name: Name) async throws(RBDError) -> Bool {
+        guard let info = try await store.info(withID: id, name), !info.header.snapshots.isEmpty else { return false }
+        return try await ImageRemover(store).snapshotsThatStay(of: info, cloned: []).contains { !$0.isOfCopy }
+    }
+
+    private func recordedExpiry(of id: String, _ entry: TrashEntry) async throws(RBDError) -> UInt64? {
+        try await stored(beginningWith: id).first { $0.id == id && $0.created == entry.deleted }?.expires
+    }
+
+    /// Stores when the images of Ceph's clients expire, so that a later `undo_period` does not change that.
+    func recordExpiries() async throws(RBDError) {
+        guard period != nil else { return }
+        for record in try await ofCephClients(ImageTrash(store).listEntries()) where !record.isPermanent {
+            guard let entry = record.trashEntry, try await recordedExpiry(of: record.id, entry) == nil else { continue }
+            let isThere = ObjectOperation.compareOmap(key: ImageNaming.idKey(record.id), expected: entry.encoded)
+            _ = try await store.performGuarded(
+                [isThere, .setOmap(entries: [record.keyValue])], on: ImageNaming.trash, record.name)
         }
     }
 

@@ -78,14 +78,15 @@ struct UndoKeeper: Sendable {
 
     // MARK: States
 
-    /// Takes a hidden snapshot of each image, under its lease. Nil if the command continues an interrupted rollback,
-    /// which has kept the state before it.
+    /// Takes a hidden snapshot of each image, under its lease. An interrupted rollback has kept the state of its image
+    /// before it. Nil if no image is left.
     @discardableResult
     func keepState(
         _ kind: UndoRecord.Kind, of name: Name, _ leased: [(info: ImageInfo, lease: ChangeLease)],
         before target: Name = ""
     ) async throws(RBDError) -> UndoRecord? {
-        guard leased.allSatisfy({ $0.info.header.rollingBack == nil }) else { return nil }
+        let leased = leased.filter { $0.info.header.rollingBack == nil }
+        guard !leased.isEmpty else { return nil }
         var record = record(kind, name, images: leased.map(\.info.id))
         record.snapshot = target
         try await index.add(record)

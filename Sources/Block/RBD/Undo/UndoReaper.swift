@@ -19,6 +19,7 @@ package struct UndoReaper: Sendable {
     /// whose image is in use waits for the next call.
     package func freeExpired(period: UInt64?, now: UInt64) async throws(RBDError) -> [RBDError] {
         try await index.unmarkUsersTrash()
+        try await UndoIndex(store, period: period).recordExpiries()
         var failures: [RBDError] = []
         for record in try await UndoIndex(store, period: period).records()
         where (record.expires <= now || record.isBeingFreed) && !Task.isCancelled {
@@ -32,7 +33,7 @@ package struct UndoReaper: Sendable {
         return failures
     }
 
-    /// Frees all entries, and the kept clones that depend on them. Whoever gets a namespace's name must not find them.
+    /// Frees all entries, and the kept clones that depend on them. A new namespace of this name must not find them.
     func freeAll() async throws(RBDError) {
         for record in try await index.records() {
             for info in try await index.entry(record)?.images ?? [] { try await KeptClones(store).giveUp(of: info) }

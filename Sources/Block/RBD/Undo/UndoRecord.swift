@@ -34,12 +34,16 @@ package struct UndoRecord: Hashable, Sendable {
     package internal(set) var isBeingFreed = false
     /// True if the record is not stored, but stands for an entry of the trash that a client of Ceph has made.
     var isInTrash = false
+    /// True for such an entry whose image has snapshots of users. Without `undo_period`, its removal would have been
+    /// refused, so only a person frees it.
+    package internal(set) var isPermanent = false
 
     init(_ kind: Kind, id: String, name: Name, images: [String], created: Timestamp, expires: UInt64) {
         (self.kind, self.id, self.name, self.images) = (kind, id, name, images)
         (self.created, self.expires) = (created, expires)
     }
 
+    var isExpiringTrash: Bool { isInTrash && !isPermanent }
     /// True if a whole image is kept. All other kinds keep hidden snapshots.
     package var keepsImage: Bool { kind == .image || kind == .trashedImage }
     /// True if undoing it rolls images back.

@@ -56,7 +56,7 @@ package struct UndoRestorer: Sendable {
     }
 
     /// The data pool or a parent may have been destroyed since.
-    private func requireData(of info: ImageInfo) async throws(RBDError) {
+    package func requireData(of info: ImageInfo) async throws(RBDError) {
         _ = try await store.usingDataPool(info.header, info.name)
         for ancestor in try await store.ancestors(from: info.header.parent, info.name) {
             guard !ancestor.header.isBeingRemoved else { throw .contended(store.displayName(info.name)) }

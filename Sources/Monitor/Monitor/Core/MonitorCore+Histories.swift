@@ -34,7 +34,8 @@ extension MonitorCore {
             let epoch = Bytes("\(boot.known?.epoch ?? .none)")
             if draft.records[key] != epoch {
                 draft.setRecord(key, to: epoch)
-                logEvent("\(boot.id) is refused: it knows another epoch \(epoch) than this cluster", .error, &draft)
+                logEvent(
+                    "\(boot.id) is refused: it knows another epoch \(String(epoch)) than this cluster", .error, &draft)
             }
             return true
         }

@@ -40,7 +40,31 @@ enum KeptPools {
             draft.setRecord(MonitorRecords.backupScheduleKey(schedule.id), to: nil)
         }
         removeRecords(of: pool.id, &draft)
+        for other in draft.records.keptPools(in: draft.map) {
+            draft.setRecord(holdKey(other.poolId, by: kept.poolId), to: .empty)
+        }
     }
+
+    /// The images of a pool that has come back may need any other kept pool. So none is freed until the command has
+    /// read them, and has brought back what they need.
+    static func releaseHolds(by holder: Int64, _ draft: inout MapDraft) {
+        for other in draft.records.keptPools(in: draft.map)
+        where draft.records[holdKey(other.poolId, by: holder)] != nil {
+            draft.setRecord(holdKey(other.poolId, by: holder), to: nil)
+        }
+    }
+
+    static func holdsOthers(_ holder: Int64, _ draft: MapDraft) -> Bool {
+        draft.records.keptPools(in: draft.map).contains { draft.records[holdKey($0.poolId, by: holder)] != nil }
+    }
+
+    /// A pool whose images may need the kept one.
+    static func holder(of kept: UndoStatus.KeptPool, _ map: OSDMap, _ records: MonitorRecords) -> Pool? {
+        map.namedPools.first { records[holdKey(kept.poolId, by: $0.id.rawValue)] != nil }
+    }
+
+    private static func holdPrefix(_ kept: Int64) -> String { "undo/held/\(kept)/" }
+    private static func holdKey(_ kept: Int64, by holder: Int64) -> Bytes { Bytes(holdPrefix(kept) + "\(holder)") }
 
     static func free(_ kept: UndoStatus.KeptPool, _ draft: inout MapDraft) {
         let id = PoolID(kept.poolId)
@@ -50,8 +74,11 @@ enum KeptPools {
     }
 
     private static func removeRecords(of pool: PoolID, _ draft: inout MapDraft) {
-        let prefix = MonitorRecords.savedPrefix(pool)
-        for (key, _) in draft.records.withPrefix(prefix) { draft.setRecord(Bytes(prefix.array + key.array), to: nil) }
+        for prefix in [MonitorRecords.savedPrefix(pool), Bytes(holdPrefix(pool.rawValue))] {
+            for (key, _) in draft.records.withPrefix(prefix) {
+                draft.setRecord(Bytes(prefix.array + key.array), to: nil)
+            }
+        }
         draft.setRecord(MonitorRecords.keptPoolKey(pool), to: nil)
     }
 
@@ -95,6 +122,7 @@ enum KeptPools {
     static func victims(of shortage: SpaceShortage, _ draft: MapDraft, _ view: ClusterView) -> [UndoStatus.KeptPool] {
         list((draft.map, draft.records), view).filter { kept in
             kept.deleted != nil && kept.bytes > 0 && shortage.pools.contains { $0.poolId == kept.poolId }
+                && holder(of: kept, draft.map, draft.records) == nil
         }
     }
 
@@ -117,11 +145,11 @@ package struct KeptPoolTracker {
         let kept = view.records.keptPools(in: view.map)
         let isShort = !kept.isEmpty && !SpaceShortage(view, view.records).pools.isEmpty
         shortSince = isShort ? shortSince ?? view.nowMilliseconds : nil
-        return isOverdue(view) || kept.contains { Self.hasExpired($0, view) }
+        return isOverdue(view) || kept.contains { Self.hasExpired($0, view.map, view.records, view) }
     }
 
     package func apply(to draft: inout MapDraft, _ view: ClusterView) {
-        for kept in draft.records.keptPools(in: draft.map) where Self.hasExpired(kept, view) {
+        for kept in draft.records.keptPools(in: draft.map) where Self.hasExpired(kept, draft.map, draft.records, view) {
             KeptPools.free(kept, &draft)
         }
         guard isOverdue(view) else { return }
@@ -136,7 +164,9 @@ package struct KeptPoolTracker {
         shortSince.map { view.nowMilliseconds - $0 >= Self.gatewayGrace } ?? false
     }
 
-    private static func hasExpired(_ kept: UndoStatus.KeptPool, _ view: ClusterView) -> Bool {
-        kept.expires.map { $0 <= view.clocks.lowerBound } ?? false
+    private static func hasExpired(
+        _ kept: UndoStatus.KeptPool, _ map: OSDMap, _ records: MonitorRecords, _ view: ClusterView
+    ) -> Bool {
+        kept.expires ?? .max <= view.clocks.lowerBound && KeptPools.holder(of: kept, map, records) == nil
     }
 }

@@ -23,11 +23,20 @@ enum UndoCommands {
 
     /// A pool that is back already is no error, because the sender may have missed the first reply.
     struct RestorePool: ChangeHandler {
+        static let hasPlan = false
         var poolid: NumberArgument<Int64>
+        /// The second request: all pools that its images need are back, too.
+        var complete = false
+        /// Only asks whether the second request is still missing.
+        var unfinished = false
 
         func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
             let id = try poolid.value(in: 0...Int64.max)
-            if let kept = draft.records.keptPools(in: draft.map).first(where: { $0.poolId == id }) {
+            if unfinished {
+                guard KeptPools.holdsOthers(id, draft) else { throw CommandFailure(ENOENT, "pool \(id) needs nothing") }
+            } else if complete {
+                KeptPools.releaseHolds(by: id, &draft)
+            } else if let kept = draft.records.keptPools(in: draft.map).first(where: { $0.poolId == id }) {
                 try KeptPools.restore(kept, &draft)
             }
             guard let pool = draft.map.pools[PoolID(id)] else {
@@ -38,11 +47,18 @@ enum UndoCommands {
     }
 
     struct ForgetPool: ChangeHandler {
+        static let hasPlan = false
         var poolid: NumberArgument<Int64>
 
         func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
             let id = try poolid.value(in: 0...Int64.max)
             if let kept = draft.records.keptPools(in: draft.map).first(where: { $0.poolId == id }) {
+                if let holder = KeptPools.holder(of: kept, draft.map, draft.records) {
+                    throw CommandFailure(
+                        EBUSY,
+                        "images of pool '\(holder.name)' may need pool '\(kept.name)': finish "
+                            + "`nacre undo pool-\(holder.id.rawValue)` first")
+                }
                 KeptPools.free(kept, &draft)
             } else if let pool = draft.map.pools[PoolID(id)] {
                 throw CommandFailure(ENOENT, "pool '\(pool.name)' is not deleted: see `nacre undo ls`")
@@ -53,6 +69,7 @@ enum UndoCommands {
 
     /// Only one gateway gets through, because the first request ends the shortage for a while.
     struct GiveUp: ChangeHandler {
+        static let hasPlan = false
         var input = CommandInput()
 
         func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {
@@ -72,6 +89,7 @@ enum UndoCommands {
     }
 
     struct ReceiveSpace: ChangeHandler {
+        static let hasPlan = false
         var input = CommandInput()
 
         func apply(to draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure) -> CommandResult {

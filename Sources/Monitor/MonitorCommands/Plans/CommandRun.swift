@@ -25,6 +25,8 @@ struct CommandRun {
         if case .change(let type) = CommandTable.find(request.words) {
             let handler = try type.init(request)
             result = try handler.apply(to: &draft, view)
+            let givenUp = KeptPools.giveWay(&draft, view)
+            if !givenUp.isEmpty { result.message = (givenUp + [result.message]).joined(separator: "\n") }
             try StretchGuard.review(&draft, after: before, view)
             if wanted.isDryRun { advice = handler.notes(view) }
         }

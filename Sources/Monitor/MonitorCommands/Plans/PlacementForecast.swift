@@ -22,7 +22,7 @@ struct PlacementForecast {
                     || pool.erasure != nil && $0.shardHolders.count < Int(pool.minSize)
             }
         }
-        return before.map.poolsInOrder.compactMap { old in
+        return before.map.namedPools.compactMap { old in
             guard let new = after.map.pools[old.id], isAnyDown || new.minSize > old.minSize else { return nil }
             let count = stopped(new, in: after.map) - stopped(old, in: before.map)
             return count > 0 ? "\(count) PGs of pool '\(old.name)' do not serve until more OSDs are up" : nil
@@ -33,7 +33,7 @@ struct PlacementForecast {
     var notes: [String] { redundancy + neededData + movement }
 
     private var redundancy: [String] {
-        after.map.poolsInOrder.compactMap { pool in
+        after.map.namedPools.compactMap { pool in
             let old = before.map.pools[pool.id]
             guard pool.erasure == nil, pool.minSize == 1, pool.size != old?.size || old?.minSize != 1 else {
                 return nil
@@ -62,7 +62,7 @@ struct PlacementForecast {
             before.map.pools[pool.id].map { ($0.size, $0.rule) != (pool.size, pool.rule) } ?? true
         }
         let movesAll = !reweighted.isEmpty || before.map.crush != after.map.crush
-        let pools = after.map.poolsInOrder.filter { movesAll || isReshaped($0) }
+        let pools = after.map.namedPools.filter { movesAll || isReshaped($0) }
         guard !pools.isEmpty else { return [] }
         let future = after.map.withRepairedPlacement(after: before.map, after.records, pools: pools)
         var clauses: [String] = pools.compactMap { pool in

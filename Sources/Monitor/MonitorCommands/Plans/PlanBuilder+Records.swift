@@ -26,7 +26,7 @@ extension PlanBuilder {
     /// These records only follow other changes.
     private static let bookkeeping: Set<String> = [
         "auth-former", "blocklisted", "estranged", "host-removal", "log", "mirror-fence", "schedules", "service-keys",
-        "service-turns", "snapshots", "subvolume-key", "time",
+        "service-turns", "snapshots", "subvolume-key", "time", "undo",
     ]
 
     mutating func compareRecords() {

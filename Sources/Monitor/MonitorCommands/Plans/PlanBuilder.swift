@@ -45,11 +45,15 @@ struct PlanBuilder {
             undoSeconds: undoSeconds)
     }
 
-    /// How long `nacre undo` can bring the losses back. What the monitors remove is final.
-    private var undoSeconds: UInt64? { nil }
+    /// How long `nacre undo` can bring the losses back. Only a deleted pool is kept, with its records.
+    private var undoSeconds: UInt64? {
+        before.map.namedPools.contains { after.map.pools[$0.id]?.isKept == true } ? after.records.undoPeriod : nil
+    }
 
     /// The pool after the command; nil if the command has deleted it.
-    private func successor(of pool: Pool) -> Pool? { after.map.pools[pool.id] }
+    private func successor(of pool: Pool) -> Pool? {
+        after.map.pools[pool.id].flatMap { $0.isKept && !pool.isKept ? nil : $0 }
+    }
 
     /// A clause as a sentence. Names such as `osd.1` keep their case.
     static func sentence(_ clause: String) -> String {
@@ -73,7 +77,8 @@ struct PlanBuilder {
     func item(_ pool: Pool, _ detail: String? = nil) -> Plan.Item {
         // Another pool may take the next id first.
         let id = before.map.pools[pool.id] == nil ? pool.name.text : "\(pool.id.rawValue)"
-        return Plan.Item("pool", id: id, name: pool.name, detail)
+        let kept = pool.isKept ? before.records.keptPools(in: before.map).first { $0.poolId == pool.id.rawValue } : nil
+        return Plan.Item(pool.isKept ? "deleted-pool" : "pool", id: id, name: kept?.name ?? pool.name, detail)
     }
 
     private mutating func comparePools() {

@@ -99,6 +99,11 @@ package struct MonitorRebuild: Sendable {
             let key = String(record.key)
             if prefixes.contains(where: key.hasPrefix) { draft.setRecord(record.key, to: record.value) }
         }
+        // A deleted pool gets only its name back. It may have been deleted again since, with a later expiry.
+        for kept in saved.keptPools(in: map) {
+            let named = UndoStatus.KeptPool(poolId: kept.poolId, name: kept.name, deleted: nil, expires: nil)
+            draft.setRecord(MonitorRecords.keptPoolKey(PoolID(kept.poolId)), to: named.json())
+        }
         for key in inputs.diskKeys {
             if let id = UniqueID(key.id) { draft.setRecord(MonitorRecords.diskKey(id), to: key.json()) }
         }

@@ -29,7 +29,9 @@ struct HostCommand: AsyncParsableCommand {
         func run() async throws {
             try await clientOptions.withAdministration { monitor in
                 let arguments = undo ? ["host": host, "undo": "true"] : ["host": host]
-                guard let admitted = try await planOptions.admitting("host drain", arguments, to: monitor, output: monitor.output)
+                guard
+                    let admitted = try await planOptions.admitting(
+                        "host drain", arguments, to: monitor, output: monitor.output)
                 else { return }
                 clientOptions.output.printMessage(try await admitted.sendChange("host drain", arguments))
                 guard !undo else { return }

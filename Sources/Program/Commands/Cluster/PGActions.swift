@@ -182,8 +182,11 @@ struct PGActions: Sendable {
         if remedy == .delete, !isConfirmed { try await refuseToRemoveReadableData(of: objects, in: pg) }
         let down = Set(objects.flatMap(\.mightHave)).sorted().map { "osd.\($0)" }.joined(separator: ", ")
         let plan = Plan(
-            "pg mark-unfound-lost \(remedy.rawValue)", targets: [Plan.Item("pg", id: "\(pg.id)", name: Name("\(pg.id)"))],
-            losses: objects.map { Plan.Item("object", id: "\($0.name)@\($0.snap) \($0.need)", name: Name($0.name), $0.loss) },
+            "pg mark-unfound-lost \(remedy.rawValue)",
+            targets: [Plan.Item("pg", id: "\(pg.id)", name: Name("\(pg.id)"))],
+            losses: objects.map {
+                Plan.Item("object", id: "\($0.name)@\($0.snap) \($0.need)", name: Name($0.name), $0.loss)
+            },
             users: Set(objects.compactMap(\.image)).sorted().map { "image '\($0)'" },
             notes: down.isEmpty ? [] : ["The command is refused while \(down) may still have them."])
         try await options.carryOut(plan, in: connection.cluster, pool: pg.pool, output: output) {
