@@ -7,7 +7,7 @@ import Viewers
 import Wire
 
 extension Viewer {
-    func visibility() async throws -> Visibility {
+    package func visibility() async throws -> Visibility {
         let pools = try await cluster.pools().map { ($0.name, $0.application) }
         return Visibility(capabilities, applications: Dictionary(pools) { $1 })
     }

@@ -41,6 +41,16 @@ package struct Visibility: Sendable {
         !isRestricted || (try? ImageSpec(parsing: image.text)).map { includes($0.place) } == true
     }
 
+    /// The error of a command, unless it names a pool that the user does not see, such as that of a clone.
+    package func shown(_ error: CommandError) -> CommandError {
+        let namesHiddenPool = applications.keys.contains { pool in
+            !includes(pool: pool) && ["\(pool)/", "=\(pool)", "'\(pool)'"].contains { error.description.contains($0) }
+        }
+        return namesHiddenPool
+            ? CommandError(errno: error.errno, "it concerns a pool that your key may not read: ask an administrator")
+            : error
+    }
+
     private func mayRead(_ object: ObjectName, in place: PoolSpec) -> Bool {
         guard isRestricted else { return true }
         let prefix = place.namespace.isEmpty ? [] : Array(place.namespace.utf8) + [ObjectName.namespaceSeparator]

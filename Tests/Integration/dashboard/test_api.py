@@ -134,7 +134,9 @@ def test_images_are_changed_in_a_namespace(cluster, anna):
     assert "clone" not in cluster.rbd.json("ls", "vms")
     change(anna, "snapshot/remove", **at, confirm="--help")
     cluster.rbd("snap", "create", "vms/team/help@last")
-    assert "Lost: snapshot 'vms/team/help@last'" in anna.get("/api/snapshot/purge/preview", image=at["image"])["loss"][0]
+    assert (
+        "Lost: snapshot 'vms/team/help@last'" in anna.get("/api/snapshot/purge/preview", image=at["image"])["loss"][0]
+    )
     change(anna, "snapshot/purge", image=at["image"], confirm="help")
     change(anna, "image/trash", image=at["image"], confirm="help")
     (entry,) = cluster.rbd.json("trash", "ls", "vms/team")
@@ -199,7 +201,7 @@ def test_pools_and_hosts_are_changed_after_a_preview(cluster, admin):
     change(admin, "pool/quota", pool="help", limit="max_bytes", value="1G")
     assert cluster.nacre.json("osd", "pool", "get-quota", "help")["quota_max_bytes"] == 1 << 30
     (host,) = [each["host"] for each in cluster.nacre.json("host", "ls") if each["osds"]]
-    assert "cannot move" in admin.get("/api/host/drain/preview", host=host)["loss"][0]
+    assert admin.get("/api/host/drain/preview", host=host)["refusal"] in cluster.nacre.error("host", "drain", host)
     cluster.create_image("vms/counted", "8M")
     quota = functools.partial(admin.get, "/api/pool/quota/preview", pool="vms", limit="max_objects")
     wait_until("the pool's objects are counted", lambda: quota(value="1")["loss"])

@@ -76,7 +76,7 @@ def test_image_whose_name_is_markup_can_be_managed(cluster, tab):
     assert cluster.rbd.json("info", image)["size"] == 2 * MIB
 
     tab.click("Roll back", near="<b>first")
-    tab.shows("lost", within="dialog .check")
+    tab.shows("Lost: changes", within="dialog .check")
     tab.fill(confirm="another")
     assert tab.evaluate("document.querySelector('dialog .primary').disabled")
     tab.finish(confirm=MARKUP)

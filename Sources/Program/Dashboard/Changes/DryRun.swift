@@ -1,6 +1,7 @@
 import Authentication
 import ClusterMap
 import CommandSupport
+import DashboardViews
 import Glibc
 import Reports
 import Synchronization
@@ -25,9 +26,12 @@ enum DryRun {
     static func outcome(of change: Change, for call: Call) async throws -> Outcome {
         let words = change.dryRunWords(call.arguments), key = call.session.key
         let monitors = try await call.site.cluster.monitors()
-        let reading = try await call.viewer().read(
-            "the plan of `\(change.commandLine(call.arguments))`", timeout: answerTime
-        ) { try await plan(words, as: key, at: monitors) }.requireAccessible()
+        let viewer = try await call.viewer(), subject = "the plan of `\(change.commandLine(call.arguments))`"
+        let reading = try await viewer.read(subject, timeout: answerTime) {
+            do { return try await plan(words, as: key, at: monitors) } catch {
+                throw try await viewer.visibility().shown(CommandError(error))
+            }
+        }.requireAccessible()
         do throws(CommandError) { return .planned(try reading.get()) } catch {
             return inconclusive.contains(error.errno) ? .unknown(error.description) : .refused(error.description)
         }

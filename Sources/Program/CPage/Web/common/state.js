@@ -53,6 +53,8 @@ class Poller {
   /** @type {Reading} */
   reading = {};
   url = '';
+  /** The address that the reading comes from. */
+  answeredURL = '';
   seconds = 0;
   isUsed = true;
   #due = 0;
@@ -68,7 +70,9 @@ class Poller {
     if (this.#isBusy || performance.now() < this.#due) return;
     this.#isBusy = true;
     this.#due = Infinity;
-    const answer = await request('GET', this.url, undefined, READ_TIMEOUT_SECONDS);
+    const {url} = this;
+    const answer = await request('GET', url, undefined, READ_TIMEOUT_SECONDS);
+    if (!isOutage(answer)) this.answeredURL = url;
     const lacksPart = Object.values(answer.value ?? {}).some(part => part?.unknown && !part.value);
     this.#failures = isOutage(answer) || lacksPart ? this.#failures + 1 : 0;
     const pause = this.#failures && this.#failures <= RETRIES ? Math.min(this.seconds, RETRY_SECONDS) : this.seconds;
@@ -98,6 +102,9 @@ export function read(path, query = {}, seconds = 5) {
   }
   return poller.reading;
 }
+
+/** Whether `read` has given the answer to its last query for this path. */
+export const isCurrent = path => pollers.get(path)?.answeredURL === pollers.get(path)?.url;
 
 /** Reads everything again now. */
 export function refresh() {

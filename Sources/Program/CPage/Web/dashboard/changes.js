@@ -5,7 +5,7 @@
 
 import {make, update} from '../common/dom.js';
 import {joined, sentence} from '../common/format.js';
-import {filled, isOutage, read, redraw, refresh, request} from '../common/state.js';
+import {filled, isCurrent, isOutage, read, redraw, refresh, request} from '../common/state.js';
 import {button, known, lines, message, properties, quiet, tools} from '../common/widgets.js';
 import {mayChange, rights} from './api.js';
 import {progress} from './jobs.js';
@@ -124,9 +124,10 @@ class Change {
       .filter(([name, value]) => name in parameters && !`${value}`.endsWith('/'));
     const {value: preview, unknown} = read(`${this.path}/preview`, Object.fromEntries(given), 10);
     const loss = preview?.loss ?? [];
-    if (isPlanned && !this.#isSending) this.#notePlan(preview);
+    const current = isCurrent(`${this.path}/preview`) ? preview : undefined;
+    if (isPlanned && !this.#isSending) this.#notePlan(current);
     const isConfirmed = !isDestructive
-      || preview?.confirm && !preview.refusal && this.values.confirm === preview.confirm;
+      || current?.confirm && !current.refusal && this.values.confirm === current.confirm;
     return [
       make('div', message(description)),
       make('div.fields', fields.map(([name, schema]) => this.#field(name, schema, required.includes(name)))),
