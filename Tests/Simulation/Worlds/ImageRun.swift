@@ -25,6 +25,8 @@ package final class ImageRun {
     private let space: SpaceOracle
     private let isolation: IsolationOracle
     private var result = RunResult()
+    /// The ids of `undo ls` before the last command, if that may have added one.
+    private var formerUndoEntries: Set<String>?
 
     /// The findings of a world with images go to `found` at once, and are not in the result.
     package static func run(_ plan: Plan, seed: UInt64, trace: ((String) -> Void)?, found: @escaping (Finding) -> Void)
@@ -55,6 +57,7 @@ package final class ImageRun {
         guard site.cluster.run(seconds: 60, until: { [run] in run.isClean && gateways.allSatisfy(\.isServing) }) else {
             throw WireError(site.cluster.states)
         }
+        if site.world.undoes { runCommand(["config", "set", "global", "undo_period", "1d"], timeoutMilliseconds: nil) }
     }
 
     /// The key that `nacre up` gives to its gateway.
@@ -88,8 +91,9 @@ package final class ImageRun {
 
     private func perform(_ step: Plan.Step) {
         switch step {
-        case .run(let words): runPlanned(words)
-        case .interrupt(let milliseconds, let words): runCommand(words, timeoutMilliseconds: milliseconds)
+        case .run(let words): if let words = withUndoID(words) { runPlanned(words) }
+        case .interrupt(let milliseconds, let words):
+            if let words = withUndoID(words) { runCommand(words, timeoutMilliseconds: milliseconds) }
         case .start(let spec): start(spec)
         case .load(let load): run.machine(named: load.machine)?.start(load)
         case .stop(let name): run.machine(named: name)?.stop()
@@ -179,6 +183,20 @@ package final class ImageRun {
         return ended
     }
 
+    /// Replaces `@last` by the entry that the last command has added. Nil unless there is exactly one.
+    private func withUndoID(_ words: [String]) -> [String]? {
+        struct Entry: Decodable { var id: String }
+        let former = formerUndoEntries
+        formerUndoEntries = nil
+        if site.world.undoes, CommandRisk(of: words).losesImages || words.first == "undo" {
+            let output = workstation.run(["undo", "ls", "--format=json"], timeoutMilliseconds: 5000).output
+            formerUndoEntries = (JSONDecoder.read(output) as [Entry]?).map { Set($0.map(\.id)) }
+        }
+        guard words.last == "@last" else { return words }
+        guard let former, let added = formerUndoEntries?.subtracting(former), added.count == 1 else { return nil }
+        return words.dropLast() + added
+    }
+
     private func withTrashID(_ word: String) -> String {
         struct Entry: Decodable { var id: String }
         guard word.hasSuffix("/@trash"), case let pool = word.dropLast("/@trash".count) else { return word }
@@ -229,14 +247,18 @@ package final class ImageRun {
         for machine in run.machines where machine.pending.isEmpty { _ = readsAll(machine) }
         for machine in run.machines { machine.stop() }
         var failures: [String] = []
-        let specs = names.specs.filter { names[$0]?.withImage.contains(where: \.mayFail) == false }
+        func mayFail(_ spec: String) -> Bool { names[spec]?.withImage.contains(where: \.mayFail) != false }
+        let specs = names.specs.filter { !mayFail($0) || names[$0]?.wasUndone == true }
         for index in 0..<(specs.isEmpty ? 0 : max(specs.count, site.world.gateways)) {
             var spec = MachineSpec()
             (spec.name, spec.disk, spec.gateway) = ("reader", specs[index % specs.count], index % site.world.gateways)
             switch starter.start(spec) {
-            case .failure(let refusal): failures.append("host\(spec.gateway) does not open \(spec.disk): \(refusal)")
+            case .failure(let refusal):
+                if !mayFail(spec.disk) { failures.append("host\(spec.gateway) does not open \(spec.disk): \(refusal)") }
             case .success(let reader):
-                if !readsAll(reader) { failures.append("host\(spec.gateway) does not read \(spec.disk)") }
+                if !readsAll(reader), !mayFail(spec.disk) {
+                    failures.append("host\(spec.gateway) does not read \(spec.disk)")
+                }
                 reader.stop()
             }
         }

@@ -2,7 +2,7 @@
 ///
 /// A key is the name of an argument, after none or some of the command's first words. The longest key holds. A value has
 /// one or more words, in which `RandomAdministrator` replaces variables such as `$image`. An empty list leaves the
-/// argument out. `@trash` stands for an id from the pool's trash.
+/// argument out. `@trash` stands for an id from the pool's trash, and `@last` for what undo keeps of the last command.
 package enum ArgumentValues {
     static let pools = ["vms", "fast"]
     static let images = ["a", "b", "c", "d"]
@@ -113,7 +113,7 @@ package enum ArgumentValues {
             "mon_rebalance_interval 5", "osd_compression_delay 1", "rbd_parent_cache_size 0", "mon_level_delay 10",
         ],
         "config rm name": ["dead_host_timeout", "local_reads"],
-        "undo id": ["pool-1", "pool-2", "pool-3"],
+        "undo id": ["@last"],
         "gateway name": ["$host"], "mgr name": ["balancer"], "mgr who": [], "balancer mode": ["upmap"],
         "orch words": ["status"], "tell words": ["osd.$osd version"],
     ]

@@ -15,7 +15,7 @@ package struct CommandRisk {
         "osd balance",
         "osd scrub", "osd deep-scrub", "osd repair", "osd erasure-code-profile", "osd crush rule", "pool create",
         "pool init", "pool scrub", "pool deep-scrub", "pool repair", "nvme setup", "nvme prune", "host locate",
-        "stretch enable", "mgr", "webhook",
+        "stretch enable", "mgr", "webhook", "undo", "config set global undo_period",
     ]
     private static let harmlessSettings = ["pg_num", "compression_mode"]
     private static let destructive = [
@@ -24,7 +24,7 @@ package struct CommandRisk {
     private static let removals = [
         "rbd rm", "rbd resize", "rbd snap rm", "rbd snap purge", "rbd snap rollback", "rbd trash mv", "rbd trash rm",
         "rbd trash purge", "rbd task add remove", "rbd task add trash remove", "rbd group rm", "rbd group snap rm",
-        "rbd group snap rollback", "pool delete",
+        "rbd group snap rollback", "pool delete", "undo restore",
     ]
 
     package init(of words: [String]) {

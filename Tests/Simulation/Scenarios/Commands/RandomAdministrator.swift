@@ -91,6 +91,9 @@ final class RandomAdministrator {
     /// A command, and those with which an operator would finish what it begins.
     func procedure() -> [[String]] {
         let words = draw(dice.pick(from: favourites))
+        if world.undoes, CommandRisk(of: words).losesImages {
+            return [words] + Array(repeating: ["undo", "restore", "@last"], count: dice.pick(0, 1, 1, 2))
+        }
         guard words.starts(with: ["rbd", "migration", "prepare"]) else { return [words] }
         let rest = dice.pick(["execute", "commit"], ["execute", "commit"], ["execute", "abort"], ["abort"], [])
         return [words] + rest.map { ["rbd", "migration", $0, words[4]] }

@@ -18,6 +18,8 @@ package final class DiskModel {
     package internal(set) var isPlain = true
     package internal(set) var wasRenamed = false
     package internal(set) var wasMigrated = false
+    /// `nacre undo` has brought it or its content back.
+    package internal(set) var wasUndone = false
 
     init(_ content: BlockHistory.Content?) { history = BlockHistory(content) }
 

@@ -25,6 +25,8 @@ package final class DiskNames {
     private var migrated: [String: [DiskModel]] = [:]
     /// Changes when a command that may change names begins or ends. It is odd while one runs.
     package private(set) var version = 0
+    /// Begins `nacre undo` of the last command.
+    private var undo: (() -> Completion)?
 
     package init(_ moments: Moments) { self.moments = moments }
 
@@ -54,11 +56,13 @@ package final class DiskNames {
         var plain = words.filter { !$0.hasPrefix("--") }[...]
         if plain.starts(with: ["rbd", "task", "add"]) { plain = ["rbd"] + plain.dropFirst(3) }
         if plain.starts(with: ["osd", "pool"]) { plain.removeFirst() }
-        let isOfPool = plain.first == "pool"
-        let name = isOfPool ? plain.prefix(2) : plain.prefix { !$0.contains("/") },
+        let hasNoSpecs = plain.first == "pool" || plain.first == "undo", undoLast = undo
+        undo = nil
+        let name = hasNoSpecs ? plain.prefix(2) : plain.prefix { !$0.contains("/") },
             specs = Array(plain.dropFirst(name.count))
         guard let first = specs.first,
-            let completion = begin(name.joined(separator: " "), first, specs.last ?? first, words)
+            let completion = name == ["undo", "restore"]
+                ? undoLast?() : begin(name.joined(separator: " "), first, specs.last ?? first, words)
         else { return { _ in } }
         version += 1
         return { [self] in
@@ -102,11 +106,14 @@ package final class DiskNames {
                 disk.snapshots[new] = outcome == .done ? renamed : nil
             }
         case "rbd snap rm", "rbd snap purge":
+            let removed = images[image]?.snapshots.filter { snapshot == nil || $0.key == snapshot } ?? [:]
+            undo = restoring(removed) { [disk = images[image]] in disk?.snapshots[$0] = $1 }
             return cutOff(possible.flatMap { $0.possibleSnapshots(snapshot) }) { [self] in
                 images[image]?.snapshots =
                     images[image]?.snapshots.filter { snapshot != nil && $0.key != snapshot } ?? [:]
             }
         case "rbd rm", "rbd remove", "rbd trash mv":
+            undo = restoring(images.filter { $0.key == image }) { [self] in images[$0] = $1 }
             return cutOff(possible) { [self] in images[image] = nil }
         case "rbd snap rollback":
             return replace(possible, from: 0, with: self[source]?.history.content(since: moments.next()))
@@ -123,6 +130,7 @@ package final class DiskNames {
             return nil
         case "rbd attachment rm": return detach(target, from: possible, isCertain: images[image] != nil)
         case "pool rename", "pool delete":
+            undo = restoring(images.filter { $0.key.hasPrefix(source + "/") }) { [self] in images[$0] = $1 }
             return { [self] outcome in
                 for name in images.keys.sorted() where outcome != .refused && name.hasPrefix(source + "/") {
                     let disk = images.removeValue(forKey: name)
@@ -132,6 +140,19 @@ package final class DiskNames {
                 }
             }
         default: return nil
+        }
+    }
+
+    private func restoring(_ disks: [String: DiskModel], by name: @escaping (String, DiskModel) -> Void)
+        -> () -> Completion
+    {
+        {
+            { outcome in
+                for (spec, disk) in disks where outcome == .done {
+                    disk.wasUndone = true
+                    name(spec, disk)
+                }
+            }
         }
     }
 
@@ -193,8 +214,16 @@ package final class DiskNames {
         let change = Change(at: moments.next()), completion = cutOff(disks) {}
         // If the name is not certain, the command may have changed another disk.
         let isCertain = disks.count == 1 && images.values.contains { $0 === disks[0] }
+        let readFormer = read(isCertain ? disks[0] : nil)
         for disk in disks { disk.history.replace(from: first, with: content, by: change) }
         return { [self] outcome in
+            // An undo brings back what the disk would hold without this change.
+            change.isRefused = true
+            let former = readFormer()
+            undo = { [self] in
+                for disk in disks { disk.wasUndone = true }
+                return replace(disks, from: 0, with: former)
+            }
             if outcome == .done, isCertain { change.acknowledge(at: moments.next()) }
             change.isRefused = outcome == .refused
             completion(outcome)

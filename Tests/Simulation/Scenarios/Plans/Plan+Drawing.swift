@@ -39,6 +39,6 @@ extension World {
         (gateways, loops) = (dice.pick(1, 2, 2, 3), dice.pick(1, 1, 2))
         (waitsForSpace, socketKibibytes) = (dice.chance(percent: 30), dice.pick(32, 1024, 1024))
         window = dice.pick(4, 8, 32, window)
-        checksPlans = dice.chance(percent: 30)
+        (checksPlans, undoes) = (dice.chance(percent: 30), level > 11 && dice.chance(percent: 30))
     }
 }

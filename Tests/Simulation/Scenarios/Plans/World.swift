@@ -26,6 +26,8 @@ package struct World: TextRecord {
     package var window = ClientLimits.requestsInFlight
     /// The administrator first asks for the plan of each removal, and an oracle compares it with what happens.
     package var checksPlans = false
+    /// `undo_period` is set, and the administrator undoes some removals.
+    package var undoes = false
 
     /// Without images: the shards of an erasure-coded pool, whether it is compressed, and whether the OSDs run full.
     package var dataShards = 0
@@ -44,7 +46,7 @@ package struct World: TextRecord {
             .init("disk", \.diskMebibytes), .init("rotation", \.claimsRotation), .init("gateways", \.gateways),
             .init("loops", \.loops),
             .init("waits-for-space", \.waitsForSpace), .init("socket", \.socketKibibytes), .init("window", \.window),
-            .init("plans", \.checksPlans), .init("k", \.dataShards),
+            .init("plans", \.checksPlans), .init("undo", \.undoes), .init("k", \.dataShards),
             .init("m", \.parityShards), .init("compression", \.compresses), .init("full", \.runsFull),
             .init("without", \.omittedFaults),
         ]
