@@ -25,15 +25,15 @@ extension ImagePlanner {
     }
 
     private func fateInTrash(of info: ImageInfo, _ expiry: Timestamp) async throws -> String {
-        let kept: [ImageSnapshot]
-        do { kept = try await preview.snapshotsPreventingRemoval(of: info) } catch {
+        let kept: ImageSnapshot?
+        do { kept = try await preview.snapshotPreventingRemoval(of: info) } catch {
             // The move itself needs no rights to the pools of clones.
             guard error.errno == EPERM else { throw error }
             return "It stays in the trash, and keeps its space, while it has clones, such as those in other pools."
         }
-        guard kept.isEmpty else {
+        if let kept {
             return "It stays in the trash, and keeps its space, while it has clones or snapshots that no schedule has "
-                + "taken, such as '\(kept[0].formerName ?? kept[0].name)'."
+                + "taken, such as '\(kept.formerName ?? kept.name)'."
         }
         let earliest = UInt64(max(expiry.seconds, Images.systemTime().seconds + 1))
         guard let purge = try await images.purgeSchedules().map({ $0.next(after: earliest - 1) }).min() else {

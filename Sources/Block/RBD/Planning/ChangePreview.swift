@@ -84,8 +84,14 @@ package struct ChangePreview: Sendable {
         return (removals, refusals)
     }
 
-    /// The snapshots for which a removal of the image would be refused.
-    package func snapshotsPreventingRemoval(
+    /// One snapshot for which a removal of the image would be refused. It reads the clones only if it must.
+    package func snapshotPreventingRemoval(of info: ImageInfo) async throws(RBDError) -> ImageSnapshot? {
+        let ofUsers = try await ImageRemover(store).snapshotsThatStay(of: info, cloned: []).first { !$0.isOfCopy }
+        if let ofUsers { return ofUsers }
+        return try await snapshotsPreventingRemoval(of: info).first
+    }
+
+    private func snapshotsPreventingRemoval(
         of info: ImageInfo, after gone: Set<String> = []
     ) async throws(RBDError) -> [ImageSnapshot] {
         guard !info.header.snapshots.isEmpty else { return [] }
