@@ -130,6 +130,11 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     /// OSDs store what a rebuild of the monitors needs, and follow only the newest generation of monitors.
     case monitorRebuild = "rebuilding the monitors"
     case monitorBackups = "a schedule of monitor backups"
+    case downTimes = "the time at which an OSD went down"
+    /// Monitors keep several receivers of alerts, and what each has been told.
+    case alertReceivers = "this option of a webhook"
+    case dashboardTokens = "an API token"
+    case dashboardProxies = "a trusted proxy of the dashboard"
 
     /// The level that introduces the feature.
     package var level: FormatLevel { FormatLevel(rawValue: levelNumber) }
@@ -158,7 +163,7 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
         case .attachmentOptions, .rollbackIndex, .sharedDeviceSessions, .brokenLinks, .spaceCounts, .reclaimedParents,
             .imageIndex, .smallIncrements, .droppedEpochs, .changeHistory, .pagedBackups, .lostRanges,
             .blockedEncryptionTypes, .recordedLinks, .undo, .plans, .auditedSteps, .clusterJobs, .monitorRebuild,
-            .monitorBackups:
+            .monitorBackups, .downTimes, .alertReceivers, .dashboardTokens, .dashboardProxies:
             12
         }
     }

@@ -262,7 +262,7 @@ package struct BackupSchedule: Sendable {
         } else if UInt64(wholePool.now().seconds) > due + max(Self.grace, times.interval / 2) {
             problems.append(.init(.backupLate, "\(label): due at \(Text.time(due))"))
         }
-        return problems
+        return problems.map { $0.about("\(record.target)") }
     }
 }
 

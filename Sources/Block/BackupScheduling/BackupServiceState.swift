@@ -92,7 +92,8 @@ struct BackupServiceState {
         var report = ServiceReport(.backup, name: instance)
         for (name, target) in targets.sorted(by: { $0.key < $1.key }) {
             if let problem = target.problem {
-                report.problems.append(.init(.backupTargetAway, "\(name) from \(instance): \(problem)"))
+                report.problems.append(
+                    .init(.backupTargetAway, "\(name) from \(instance): \(problem)").about("\(name)"))
             }
             report.samples += [
                 .init(.backupSent, target: name, target.sent), .init(.backupFailures, target: name, target.failures),

@@ -12,15 +12,19 @@ enum {
     option_low_speed_limit = 19,
     option_low_speed_time = 20,
     option_no_progress = 43,
+    option_upload = 46,
     option_connect_timeout = 78,
     option_http_version = 84,
     option_buffer_size = 98,
     option_no_signal = 99,
+    option_use_ssl = 119,
     option_tcp_keepalive = 213,
     option_path_as_is = 234,
     option_upload_buffer_size = 280,
+    option_allow_refused_recipients = 290,
     option_write_data = 10001,
     option_url = 10002,
+    option_read_data = 10009,
     option_error_buffer = 10010,
     option_post_fields = 10015,
     option_user_agent = 10018,
@@ -29,7 +33,10 @@ enum {
     option_custom_request = 10036,
     option_progress_data = 10057,
     option_ca_path = 10097,
+    option_mail_from = 10186,
+    option_mail_recipients = 10187,
     option_write_function = 20011,
+    option_read_function = 20012,
     option_header_function = 20079,
     option_progress_function = 20219,
     option_post_field_size = 30120,
@@ -37,6 +44,7 @@ enum {
     info_response_code = 0x200002,
     global_default = 3,
     http_version_1_1 = 2,
+    use_ssl_all = 3,
     error_size = 256,
 };
 
@@ -93,6 +101,8 @@ static void load(void) {
 struct nacre_http {
     void *handle;
     char error[error_size];
+    /// The part of a mail that has not been sent yet.
+    struct blob unsent;
 };
 
 nacre_http *nacre_http_new(void) {
@@ -121,6 +131,15 @@ static size_t receive_header(char *bytes, size_t size, size_t count, void *data)
     return size * count;
 }
 
+static size_t send_mail(char *bytes, size_t size, size_t count, void *data) {
+    struct blob *unsent = data;
+    size_t taken = size * count < unsent->count ? size * count : unsent->count;
+    memcpy(bytes, unsent->data, taken);
+    unsent->data = (const char *)unsent->data + taken;
+    unsent->count -= taken;
+    return taken;
+}
+
 static int progress(void *data, int64_t expected, int64_t received, int64_t to_send, int64_t sent) {
     (void)expected;
     (void)received;
@@ -137,8 +156,6 @@ static int set_options(nacre_http *http, const nacre_http_request *request, void
     SET(error_buffer, http->error);
     SET(url, request->url);
     SET(path_as_is, 1L);
-    SET(custom_request, request->method);
-    SET(http_header, headers);
     SET(user_agent, "nacre");
     SET(http_version, (long)http_version_1_1);
     SET(no_signal, 1L);
@@ -155,7 +172,20 @@ static int set_options(nacre_http *http, const nacre_http_request *request, void
     SET(progress_function, progress);
     SET(progress_data, request);
     SET(no_progress, 0L);
-    if (request->body) {
+    if (request->mail_from) {
+        http->unsent = (struct blob){request->body, request->body_count, 0};
+        SET(mail_from, request->mail_from);
+        SET(mail_recipients, headers);
+        SET(allow_refused_recipients, 1L);
+        SET(upload, 1L);
+        SET(read_function, send_mail);
+        SET(read_data, &http->unsent);
+        if (request->requires_tls) SET(use_ssl, (long)use_ssl_all);
+    } else {
+        SET(custom_request, request->method);
+        SET(http_header, headers);
+    }
+    if (request->body && !request->mail_from) {
         SET(post_field_size, (int64_t)request->body_count);
         SET(post_fields, request->body);
     }

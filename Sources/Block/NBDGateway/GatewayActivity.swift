@@ -83,6 +83,11 @@ public final class GatewayActivity: Sendable {
         await queryAllLoops(\.longestWait).compactMap(\.self).max { $0.seconds < $1.seconds }
     }
 
+    /// The images with a request that has waited for so long.
+    package func images(waitingFor seconds: UInt64) async -> [String] {
+        Set(await queryAllLoops { $0.images(waitingFor: seconds) }.joined()).sorted()
+    }
+
     /// A line for each client whose image is in a place that the gateway's key does not allow.
     package func cutOffClients() async -> [String] { await queryAllLoops(\.cutOffClients).flatMap(\.self) }
 

@@ -63,6 +63,10 @@ final class LoopActivity: @unchecked Sendable {
         incidents { $0.takeovers.isCompeting(at: .now()) }.map { "\($0.text) keeps taking \($0.image) back" }
     }
 
+    func images(waitingFor seconds: UInt64) -> [String] {
+        exports.filter { ($0.image.longestWait?.nanoseconds ?? 0) / 1_000_000_000 >= seconds }.map(\.spec.description)
+    }
+
     /// The request that has waited longest, and what it waits for.
     var longestWait: (seconds: UInt64, reason: String)? {
         let waits = exports.compactMap { export in export.image.longestWait.map { (export.spec, $0) } }

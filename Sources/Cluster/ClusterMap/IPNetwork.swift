@@ -34,3 +34,19 @@ package struct IPNetwork: Hashable, Sendable {
     /// False unless `host` is a numeric address.
     package func contains(_ host: String) -> Bool { NumericAddress(host).map(contains) ?? false }
 }
+
+extension [IPNetwork] {
+    /// The client's address, if these are the networks of trusted proxies. `headers` are the values of
+    /// `X-Forwarded-For`. Each proxy appends the address of its own client, so those to the left of the rightmost
+    /// untrusted address could be forged.
+    package func client(behind peer: String, forwardedFor headers: [String]) -> String {
+        func isTrusted(_ address: String) -> Bool { contains { $0.contains(address) } }
+        guard isTrusted(peer) else { return peer }
+        let chain: [String] = headers.flatMap { $0.split { $0 == "," || $0.isWhitespace } }.map { text in
+            // Some proxies write `192.0.2.1:4711` or `[2001:db8::1]:4711`.
+            if text.hasPrefix("[") { return String(text.dropFirst().prefix { $0 != "]" }) }
+            return String(text.count { $0 == ":" } == 1 ? text.prefix { $0 != ":" } : text)
+        }
+        return chain.last { !isTrusted($0) } ?? chain.first ?? peer
+    }
+}

@@ -3,6 +3,8 @@
 package struct DaemonReport: Report, Hashable, Sendable {
     package static let words = ["daemon", "report"]
     package static let period: Duration = .seconds(5)
+    package static let imageWaitSeconds: UInt64 = 10
+    package static let waitingImageLimit = 256
 
     /// A request that has no answer yet.
     package struct Wait: Codable, Hashable, Sendable {
@@ -58,6 +60,8 @@ package struct DaemonReport: Report, Hashable, Sendable {
     package var name: String
     /// The oldest request.
     package var wait: Wait?
+    /// The images that have a request which has waited for `imageWaitSeconds`.
+    package var waitingImages: [String]?
     /// Request errors of the last few seconds that were caused by the cluster.
     package var failures: [String] = []
     package var jobs: [Job] = []

@@ -85,6 +85,9 @@ package struct HealthReport: Report, Hashable, Sendable {
     /// Information that is not a problem. It is separate because programs treat every check as a problem. Monitors of
     /// earlier releases have it among the checks.
     package var notes: [String: Check]?
+    /// The checks that are not muted, grouped under their causes. The worst effect comes first. Absent from monitors of
+    /// earlier releases.
+    package var diagnosis: [HealthProblem]?
 
     package init(status: Severity, checks: [String: Check], mutes: [Mute]?, notes: [String: Check]?) {
         (self.status, self.checks, self.mutes, self.notes) = (status, checks, mutes, notes)

@@ -35,8 +35,16 @@ package struct ServiceReport: Report, Hashable, Sendable {
         package var check: Check
         /// One line that names the affected item.
         package var line: String
+        /// The mirrored pool or the backup target, for the commands in the advice. It is never stored.
+        package var subject: String?
 
         package init(_ check: Check, _ line: String) { (self.check, self.line) = (check, line) }
+
+        package func about(_ subject: String) -> Problem {
+            var problem = self
+            problem.subject = subject
+            return problem
+        }
     }
 
     package enum Metric: String, Codable, CaseIterable, Sendable {

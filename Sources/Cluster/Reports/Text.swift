@@ -26,6 +26,13 @@ package enum Text {
             text.unicodeScalars.map { $0.value < 0x20 || (0x7f...0x9f).contains($0.value) ? "?" : Character($0) })
     }
 
+    /// A word as it is typed in a shell.
+    package static func shellWord(_ word: String) -> String {
+        let isPlain = word.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_./@:,=+".contains($0)) }
+        let parts = word.split(atByte: "'", omittingEmptySubsequences: false)
+        return isPlain ? word : "'" + parts.joined(separator: #"'\''"#) + "'"
+    }
+
     /// A time in ISO 8601 with the time zone of UTC.
     package static func time(_ seconds: UInt64) -> String {
         var (time, parts) = (time_t(clamping: seconds), tm())

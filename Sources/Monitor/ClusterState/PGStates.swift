@@ -146,6 +146,6 @@ package struct PGStates {
     private func describe(_ osd: OSDID) -> String {
         guard let record = map.osds[osd] else { return "\(osd) (removed)" }
         if record.isUp { return "\(osd)" }
-        return record.downAt == .none ? "\(osd) (never up)" : "\(osd) (down since epoch \(record.downAt))"
+        return record.downAt == .none ? "\(osd) (never up)" : "\(osd) (down)"
     }
 }

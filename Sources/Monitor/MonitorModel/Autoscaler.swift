@@ -138,13 +138,16 @@ package struct Autoscaler {
 extension ClusterView {
     /// Reports the pools in mode `warn` whose `pg_num` should change.
     func checkPGCounts(_ add: AddCheck) {
-        var few: [String] = [], many: [String] = []
+        var few: [(pool: Pool, target: UInt32)] = [], many = few
         for pool in map.poolsInOrder where Autoscaler.mode(of: pool.id, records, map.flags) == .warn {
             guard let target = Autoscaler(self).estimate(pool).target else { continue }
-            let line = "pool '\(pool.name)' has \(pool.groupCount) placement groups, and should have \(target)"
-            if target > pool.groupCount { few.append(line) } else { many.append(line) }
+            if target > pool.groupCount { few.append((pool, target)) } else { many.append((pool, target)) }
         }
-        add("POOL_TOO_FEW_PGS", .warning, "\(few.count) pools have too few placement groups", few.count, few)
-        add("POOL_TOO_MANY_PGS", .warning, "\(many.count) pools have too many placement groups", many.count, many)
+        for (name, word, pools) in [("POOL_TOO_FEW_PGS", "few", few), ("POOL_TOO_MANY_PGS", "many", many)] {
+            add(
+                name, .warning, "\(pools.count) pools have too \(word) placement groups", pools.count,
+                pools.map { "pool '\($0.name)' has \($0.groupCount) placement groups, and should have \($1)" },
+                for: pools.map { ["POOL": $0.name.text, "NUMBER": "\($1)"] })
+        }
     }
 }

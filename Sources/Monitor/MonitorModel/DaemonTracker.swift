@@ -21,6 +21,7 @@ package struct DaemonTracker {
             wait.reason = wait.reason.map(line)
             return wait
         }
+        kept.waitingImages = report.waitingImages?.prefix(DaemonReport.waitingImageLimit).map(line)
         kept.failures = report.failures.prefix(Self.listLimit).map(line)
         kept.jobs = report.jobs.prefix(Self.listLimit).map { job in
             var job = job

@@ -81,6 +81,11 @@ package struct GatewayTracker {
         return one.isConnected && time < Self.silenceTimeoutMilliseconds ? nil : time
     }
 
+    /// Whether a gateway has reported in the last milliseconds, and is still connected.
+    func wasHeard(_ name: String, within milliseconds: UInt64) -> Bool {
+        seen[name].map { $0.isConnected && now - $0.lastHeard < milliseconds } ?? false
+    }
+
     /// The gateway that exports the image metrics of Ceph's clients to Prometheus: the first by name of those that
     /// serve and ask for them.
     package var cephClientTracker: String? {

@@ -70,6 +70,10 @@ package enum MonitorBounds {
     package static let dashboardUsers = 256
     /// The maximum sizes of the dashboard's settings, of a password's hash and of the webhook's URL, in bytes.
     package static let (dashboardSettings, passwordHash, webhookURL) = (64 << 10, 256, 2048)
+    /// The maximum numbers of receivers of alerts, and of the recipients of one.
+    package static let (webhooks, mailRecipients) = (32, 32)
+    /// The maximum number of API tokens of one key.
+    package static let dashboardTokens = 64
     /// The number of lines stored for each channel of the cluster log.
     package static let logLines: UInt64 = 500
     /// The maximum size of an audited step, and of the report of a job, in bytes.

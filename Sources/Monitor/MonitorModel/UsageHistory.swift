@@ -69,6 +69,7 @@ package struct UsageHistory {
     private var daily: [Sample]
     /// The peak number of degraded or misplaced copies since all copies were last in place.
     package private(set) var recoveryPeak: UInt64 = 0
+    package private(set) var images = ImageLoadHistory()
 
     package init(_ records: MonitorRecords) {
         func samples(_ prefix: String) -> [Sample] {
@@ -80,6 +81,9 @@ package struct UsageHistory {
 
     /// Must be called every few seconds. Returns true when the samples should be stored.
     package mutating func recordSample(_ view: ClusterView) -> Bool {
+        if view.records.dashboard.isEnabled {
+            images.record(view.gateways.currentReports.flatMap(\.loads), now: view.wallSeconds)
+        }
         // A new leader has no reports yet.
         guard view.watch.awaited.isEmpty, !view.watch.reports.isEmpty else { return false }
         let data = view.dataCounts, now = view.wallSeconds, before = latest.last?.time ?? now

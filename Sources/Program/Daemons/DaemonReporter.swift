@@ -9,6 +9,7 @@ struct DaemonReporter: Sendable {
         var connections: [Cluster] = []
         /// The gateway's oldest pending request. It might not have been sent to the cluster yet.
         var wait: DaemonReport.Wait?
+        var waitingImages: [String]?
         var faults: [String]?
         var invalidRules: [String]?
         /// The clients that have lost access to their images.
@@ -61,6 +62,7 @@ struct DaemonReporter: Sendable {
         for connection in [cluster] + more.connections { troubles.append(await connection.sampleProblems()) }
         (report.faults, report.invalidRules) = (more.faults, more.invalidRules)
         (report.competingPaths, report.interruptedRollbacks) = (more.competingPaths, more.interruptedRollbacks)
+        report.waitingImages = more.waitingImages.map { Array($0.prefix(DaemonReport.waitingImageLimit)) }
         report.paths = more.paths.map { Array($0.prefix(DaemonReport.Path.limit)) }
         report.failures = more.cutOffClients + Set(troubles.flatMap(\.failures)).sorted()
         report.wait = troubles.compactMap(\.oldest).max { $0.milliseconds < $1.milliseconds }.map {

@@ -10,6 +10,7 @@ import NIOCore
 import NIOPosix
 import Protocol
 import RADOS
+import Reports
 import Tasks
 import VirtioBlock
 import Wire
@@ -270,6 +271,7 @@ extension RunningDaemon {
             let wait = await images.use.longestWait()
             return .init(
                 connections: await loops.furtherConnections, wait: wait.map { .init(seconds: $0, reason: $1) },
+                waitingImages: await images.use.images(waitingFor: DaemonReport.imageWaitSeconds),
                 cutOffClients: await images.use.cutOffClients(), competingPaths: await images.use.competingPaths(),
                 interruptedRollbacks: images.use.interruptedRollbacks, paths: await nvme.paths())
         }

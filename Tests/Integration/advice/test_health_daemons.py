@@ -209,5 +209,5 @@ def test_advice_works_for_expiring_certificate(own_cluster):
     dashboard = Dashboard(own_cluster(1, osds=0))
     dashboard.use_aged_certificate()
     advice = Advice(dashboard.cluster.nacre, "DASHBOARD_CERTIFICATE")
-    advice.run("dashboard enable")
+    advice.run("dashboard renew")
     advice.wait_for_end()

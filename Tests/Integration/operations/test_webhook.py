@@ -5,7 +5,7 @@ import gzip
 import pytest
 from harness.error_advice import follow, printed
 from harness.processes import wait_until
-from harness.webhook import TOKEN, Receiver
+from harness.webhook import TOKEN, MailServer, Receiver
 
 
 @pytest.mark.long
@@ -24,10 +24,40 @@ def test_calls_are_repeated_and_the_url_stays_secret(own_cluster, workspace):
     # This call still waits when the monitor is stopped.
     silent = Receiver(workspace, statuses=(None,))
     shown = printed(nacre, "webhook", "set", "--type", "ntfy", "-i", silent.file)
-    call = silent.wait_for("TOO_FEW_OSDS")
-    assert call.text.startswith("Nacre ") and call.headers["X-Priority"] == "4"
+    call = silent.wait_for("finds only 0 OSDs")
+    assert call.text.startswith("Nacre ") and call.headers["X-Priority"] == "5"
     shown += nacre("webhook", "status") + nacre("log", "last", 100, "debug", "*") + cluster.daemons["mon.a"].output
     assert TOKEN not in shown
+
+
+@pytest.mark.long
+@pytest.mark.waits
+def test_several_receivers_get_mail_and_heartbeats(own_cluster, workspace):
+    nacre = own_cluster(1, osds=0).nacre
+    nacre("config", "set", "global", "cluster_name", "Büro")
+    mail, careless = MailServer(workspace), MailServer(workspace, login="me@example.org:pw@")
+    beat, busy = Receiver(workspace), Receiver(workspace, statuses=(429,), retry_after="3600")
+    recipients = "a@example.org, gone@example.org, b@example.org"
+    nacre("webhook", "set", "mail", "--to", recipients, "--severity", "outage", "-i", mail.file)
+    nacre("webhook", "set", "careless", "--to", "a@example.org", "-i", careless.file)
+    nacre("webhook", "set", "beat", "--type", "heartbeat", "-i", beat.file)
+    nacre("webhook", "set", "busy", "--type", "slack", "-i", busy.file)
+
+    def receivers():
+        found = {each["name"]: each for each in nacre.json("webhook", "status")["receivers"]}
+        return all("delivered" in each or "failure" in each for each in found.values()) and found
+
+    found = wait_until("each receiver was called", receivers)
+    (message,) = mail.mails
+    assert message["Subject"] == "Nacre Büro: Clients of pool 'rbd' hang."
+    assert "`nacre disk add DISK`" in message.get_content() and message["Importance"] == "high"
+    assert message["Date"].datetime and not message["Message-ID"].defects
+    assert {"MAIL FROM:<a@example.org>", "RCPT TO:<b@example.org>"} <= set(mail.commands)
+    assert "delivered" in found["mail"] and "refused 1 of the recipients" in found["mail"]["failure"]
+    # A password is never sent in the clear.
+    assert "STARTTLS" in found["careless"]["failure"] and not any("AUTH" in line for line in careless.commands)
+    assert {(call.path, call.text) for call in beat.calls} == {(f"/{TOKEN}", "")}
+    assert "retry_after" in found["busy"] and len(busy.calls) == 1
 
 
 @pytest.mark.soak("dashboard")

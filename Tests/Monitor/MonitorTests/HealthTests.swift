@@ -85,14 +85,17 @@ import Wire
         #expect(states(status) == ["64 undersized"])
         #expect(
             status.pgmap.waiting.map { "\($0.pgid) \($0.count) \($0.reason)" } == [
-                "1.0 64 waits for osd.2 (down since epoch 8)"
+                "1.0 64 waits for osd.2 (down)"
             ])
-        #expect(status.health.checks["OSD_DOWN"]?.detail.map(\.message) == ["osd.2 is down since epoch 8"])
+        #expect(
+            status.health.checks["OSD_DOWN"]?.detail.map(\.message) == [
+                "osd.2 is down since \(Text.time(world.wallSeconds))"
+            ])
         #expect(status.health.checks["PG_DEGRADED"]?.summary.count == 64)
         let inactive = try #require(status.health.checks["PG_AVAILABILITY"])
         #expect(inactive.summary.message == "Reduced data availability: 64 pgs inactive")
         #expect(inactive.detail.count == MonitorBounds.healthDetails)
-        #expect(inactive.detail.first?.message == "pg 1.0 waits for osd.2 (down since epoch 8)")
+        #expect(inactive.detail.first?.message == "pg 1.0 waits for osd.2 (down)")
         let client = world.open(.client, incarnation: 77)
         let dump = try PGDump(json: try world.command(client, 1, "pg dump").output)
         #expect(dump.pgStats.count == 64)

@@ -3,7 +3,7 @@ import Monitor
 import Testing
 import Wire
 
-/// Which monitor calls the webhook, and when.
+/// Which monitor calls a program's webhook, and when.
 @Suite struct WebhookTests {
     private static let url = "http://127.0.0.1:9/hidden"
 
@@ -11,7 +11,7 @@ import Wire
     private func network(_ names: [String] = ["a"]) throws -> MonitorNetwork {
         let network = try MonitorNetwork(names)
         try network.command("config set", ["who": "global", "name": "cluster_name", "value": "lab"])
-        try network.command("webhook set", ["type": "ntfy"], input: Bytes(Self.url))
+        try network.command("webhook set", ["type": "json"], input: Bytes(Self.url))
         try #require(network.messages(in: 8) == ["Nacre lab: HEALTH_OK"])
         return network
     }
@@ -55,7 +55,7 @@ import Wire
     @Test func failedCallsAreRepeatedWithGrowingPauses() throws {
         let network = try network()
         func isReported() throws -> Bool { String(try network.command("health").output).contains("WEBHOOK_FAILING") }
-        network.webhookFailure = "refused"
+        network.webhookFailure = WebhookFailure("refused")
         try network.command("osd set", ["key": "noout"])
         let attempts = network.messages(in: 120)
         #expect(attempts.count == 6 && Set(attempts).count == 1)
@@ -68,7 +68,7 @@ import Wire
 
     @Test(arguments: ["webhook rm", "webhook test"]) func resultOfAnEarlierCallIsDropped(command: String) throws {
         let network = try network()
-        (network.webhookFailure, network.webhookDelay) = ("late", 10_000)
+        (network.webhookFailure, network.webhookDelay) = (WebhookFailure("late"), 10_000)
         try network.command("webhook test")
         #expect(network.messages(in: 2).count == 1)
         (network.webhookFailure, network.webhookDelay) = (nil, 10)
@@ -105,14 +105,14 @@ import Wire
     }
 
     @Test(arguments: [
-        ("slack", #"{"text":"Nacre &lt;!here&gt;&amp;: HEALTH_OK"}"#),
+        ("slack", #"{"text":"```\nNacre &lt;!here&gt;&amp;: All is well.\n```"}"#),
         (
             "teams",
             #"{"type":"message","attachments":[{"contentType":"application/vnd.microsoft.card.adaptive","#
                 + #""content":{"type":"AdaptiveCard","version":"1.2","body":[{"type":"RichTextBlock","#
-                + #""inlines":[{"type":"TextRun","text":"Nacre <!here>&: HEALTH_OK"}]}]}}]}"#
+                + #""inlines":[{"type":"TextRun","text":"Nacre <!here>&: All is well."}]}]}}]}"#
         ),
-        ("discord", #"{"content":"Nacre <!here>&: HEALTH_OK","allowed_mentions":{"parse":[]}}"#),
+        ("discord", #"{"content":"```\nNacre <!here>&: All is well.\n```","allowed_mentions":{"parse":[]}}"#),
     ])
     func namesStayTextInChats(type: String, body: String) throws {
         let network = try network()
@@ -124,7 +124,8 @@ import Wire
     /// A `World` has no notifier, so it calls nothing.
     @Test(arguments: [
         ("https://ntfy.example.org/hidden\n", "ntfy"), ("https://hooks.slack.com/hidden", "slack"),
-        ("https://Discord.com/hidden?wait=true", "discord"), ("http://me:hidden@[::1]:8080", "json"), ("", nil),
+        ("https://Discord.com/hidden?wait=true", "discord"), ("http://me:hidden@[::1]:8080", "json"),
+        ("smtp://me:hidden@a", nil), ("", nil),
         ("file:///hidden", nil), ("hidden", nil), ("http:///hidden", nil), ("http://a:65536/hidden", nil),
         ("http://a/hidden\nhttp://b", nil), ("http://ä/hidden", nil), ("http://a/hidden\0", nil),
     ])
@@ -137,15 +138,23 @@ import Wire
 }
 
 extension MonitorNetwork {
-    /// Lets time pass, and takes the bodies of the webhook's calls.
-    fileprivate func messages(in seconds: UInt64) -> [String] {
+    private struct Event: Report {
+        let event: String
+        let text: String
+    }
+
+    /// Lets time pass, and takes the webhook's calls: the texts of those for programs, and the bodies of others.
+    func messages(in seconds: UInt64) -> [String] {
         run(seconds * 1000)
         defer { webhookCalls = [] }
-        return webhookCalls.map { String($0.body) }
+        return webhookCalls.map { call in
+            let body = call.body ?? .empty
+            return (try? Event(json: body))?.text ?? String(body)
+        }
     }
 
     /// Requires exactly one call.
-    fileprivate func message(in seconds: UInt64) throws -> String {
+    func message(in seconds: UInt64) throws -> String {
         let all = messages(in: seconds)
         try #require(all.count == 1, "\(all)")
         return all[0]

@@ -3,7 +3,7 @@ import Glibc
 import Synchronization
 import Wire
 
-/// Sends HTTP requests with libcurl, and keeps their connections. Proxies come from the environment.
+/// Sends HTTP requests and e-mail with libcurl, and keeps their connections. Proxies come from the environment.
 package final class HTTPClient: Sendable {
     package enum Outcome: Sendable {
         /// The lines of `head` are in lower case.
@@ -50,6 +50,19 @@ package final class HTTPClient: Sendable {
     package func send(
         _ method: String, _ url: String, headers: [String], body: Bytes?, limit: Int
     ) async throws -> Outcome {
+        try await perform(method, url, list: headers, body: body, sender: nil, limit: limit)
+    }
+
+    /// Hands a mail to the server of an SMTP URL. A password is only sent over TLS.
+    package func send(mail: Bytes, from sender: String, to recipients: [String], through url: String) async throws
+        -> Outcome
+    {
+        try await perform("", url, list: recipients, body: mail, sender: sender, limit: 1 << 20)
+    }
+
+    private func perform(
+        _ method: String, _ url: String, list: [String], body: Bytes?, sender: String?, limit: Int
+    ) async throws -> Outcome {
         try await BlockingCall<Outcome>.run { [self] isCancelled in
             let connection = try idle.withLock { $0.popLast() } ?? Connection()
             defer { idle.withLock { $0.append(connection) } }
@@ -67,12 +80,13 @@ package final class HTTPClient: Sendable {
                 transfer.received.append(contentsOf: UnsafeBufferPointer(start: bytes, count: count))
                 return transfer.received.count <= transfer.limit ? 1 : 0
             }
-            let texts = [method, url, certificates, headers.map { $0 + "\0" }.joined()].map { $0 + "\0" }
+            let texts = [method, url, certificates, list.map { $0 + "\0" }.joined(), sender ?? ""].map { $0 + "\0" }
             let status = Array(texts.joined().utf8CString).withUnsafeBufferPointer { all in
                 let starts = texts.indices.map { all.baseAddress?.advanced(by: texts[..<$0].joined().utf8.count) }
                 (request.method, request.url, request.certificates, request.headers) = (
                     starts[0], starts[1], starts[2], starts[3]
                 )
+                if sender != nil { (request.mail_from, request.requires_tls) = (starts[4], url.contains("@") ? 1 : 0) }
                 return (body ?? .empty).withUnsafeBytes { bytes in
                     if body != nil { (request.body, request.body_count) = (bytes.baseAddress, bytes.count) }
                     return Int(nacre_http_perform(connection.handle, &request))

@@ -1,4 +1,4 @@
-// An HTTP client, through libcurl. The library is loaded on first use, so that other commands start without it and its
+// A client of HTTP and SMTP, through libcurl. The library is loaded on first use, so that other commands start without it and its
 // thirty dependencies.
 #pragma once
 
@@ -25,6 +25,10 @@ typedef struct {
     /// NULL for a request without a body.
     const void *body;
     size_t body_count;
+    /// For a URL of SMTP, the sender. `headers` then lists the recipients, and the body is the mail. NULL for HTTP.
+    const char *mail_from;
+    /// 1 if a mail server must offer STARTTLS.
+    int requires_tls;
     /// The only CAs to trust, as PEM; empty for those of the system.
     const char *certificates;
     /// How long connecting may take, and how long a transfer may stall.

@@ -27,11 +27,15 @@ private struct MonitorsTerm: UndoTermSource {
 
 extension Cluster {
     /// Below the level of `undo`, nothing is kept.
-    func undoStatus(_ command: String = UndoRequest.status) async throws(CommandError) -> UndoStatus {
+    package func undoStatus(_ command: String = UndoRequest.status) async throws(CommandError) -> UndoStatus {
         guard try await ClusterConnection(cluster: self).map().supports(.undo) else {
             return UndoStatus(period: nil, now: 0...0)
         }
         return try await administration.report(command)
+    }
+
+    package func undoEntries(in store: ImageStore) async throws -> [UndoEntry] {
+        try await UndoIndex(store, period: undoStatus().period).entries()
     }
 }
 
@@ -58,7 +62,7 @@ extension UndoEntry {
     }
 
     /// What is kept, for people.
-    func text(in store: ImageStore) -> String {
+    package func text(in store: ImageStore) -> String {
         let name = "'\(name(in: store))'"
         let step = record.snapshot.isEmpty ? "an undo" : "its rollback to '\(record.snapshot)'"
         return switch record.kind {

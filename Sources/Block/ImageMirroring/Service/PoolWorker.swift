@@ -295,6 +295,8 @@ package final class PoolWorker: Sendable {
         if isWaiting, await isSpaceShort() {
             problems.append(.init(.mirrorSpace, "\(poolName): snapshots that wait for the other site hold space"))
         }
-        return (problems, samples, state.queue.receivedBytes)
+        return (
+            problems.map { $0.about(String(poolName.text.prefix { $0 != "/" })) }, samples, state.queue.receivedBytes
+        )
     }
 }

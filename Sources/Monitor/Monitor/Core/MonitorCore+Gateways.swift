@@ -44,6 +44,9 @@ extension MonitorCore {
         else { return }
         record.silentSince = process.wallSeconds - min(silence / 1000, process.wallSeconds)
         draft.setGateway(name, to: record)
+        if let report = gateways.seen[name]?.report {
+            draft.setLastImages(report.exports.map(\.image), ofGateway: name)
+        }
     }
 
     /// Applies a record change, if it concerns a gateway.

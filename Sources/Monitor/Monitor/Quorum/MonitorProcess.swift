@@ -31,7 +31,7 @@ package protocol MonitorProcess: AnyObject {
     func write(_ write: MonitorWrite, then stored: @escaping () -> Void)
 
     /// Sends a request. Calls back later, with the reason if it has failed.
-    func callWebhook(_ request: WebhookRequest, then done: @escaping (_ failure: String?) -> Void)
+    func callWebhook(_ request: WebhookRequest, then done: @escaping (WebhookFailure?) -> Void)
 
     /// Called with epochs that are committed and on this monitor's disk.
     func decided(_ entries: [MapLogEntry])
@@ -49,5 +49,5 @@ extension MonitorProcess {
         _ query: @escaping @Sendable () -> CommandReply, then done: @escaping (CommandReply) -> Void
     ) { done(query()) }
     package func decided(_ entries: [MapLogEntry]) {}
-    package func callWebhook(_ request: WebhookRequest, then done: @escaping (String?) -> Void) {}
+    package func callWebhook(_ request: WebhookRequest, then done: @escaping (WebhookFailure?) -> Void) {}
 }

@@ -43,8 +43,7 @@ package final class QuorumMonitor {
     /// Sessions that have sent invalid input. This is logged once per session.
     private var sessionsWithBadInput: Set<SessionID> = []
     private var proposed: MapLogEntry?
-    private var notifier: WebhookNotifier?
-    private var nextWebhookCheck: UInt64 = 0
+    private lazy var webhooks = WebhookCaller(process)
     private let log: MapLog
     private let times: MonitorTimes
     private unowned let process: any MonitorProcess
@@ -332,26 +331,17 @@ extension QuorumMonitor {
     }
 
     private func notifyWebhook() {
-        let now = process.nowMilliseconds
-        guard now >= nextWebhookCheck else { return }
-        nextWebhookCheck = now + 1000
-        guard let webhook = records.webhook else { return notifier = nil }
-        if notifier?.webhook.epoch != webhook.epoch { notifier = WebhookNotifier(webhook) }
-        guard let request = notifier?.tick(observation(for: webhook), now: now) else { return }
-        process.callWebhook(request) { [weak self] failure in
-            guard let self, notifier?.webhook.epoch == webhook.epoch else { return }
-            if let failure { process.logNotice("a call of the webhook has failed, and will be repeated: \(failure)") }
-            let result = notifier?.finishCall(failure: failure, now: nowMilliseconds, wallSeconds: wallSeconds)
-            if let result { core?.submitChange(.webhook(result)) }
+        webhooks.tick(records, epoch: map.epoch, dampsAlerts: map.supports(.alertReceivers), observe: observation) {
+            [weak self] in self?.core?.submitChange(.webhook($0))
         }
     }
 
-    private func observation(for webhook: WebhookRecord) -> WebhookNotifier.Observation {
+    private func observation(for webhook: WebhookRecord) -> WebhookObservation {
         let missing = quorum.missing?.monitors ?? []
         let reporter = map.monitors.first { !missing.contains($0) }?.name ?? identity.name
         let origin = WebhookMessage.Origin(
             cluster: records.value(.clusterName) ?? "\(map.cluster)", monitor: identity.name, time: wallSeconds)
-        return WebhookNotifier.Observation(
+        return WebhookObservation(
             stored: webhook, origin: origin, health: outage == nil ? core?.health.latest : nil,
             // A sole monitor has reported no outage, so it has none to take back.
             followsOutage: map.monitors.count > 1 && core?.watch.followsOutage == true,

@@ -36,7 +36,7 @@ package struct MonitorConfiguration: Sendable {
     /// `PoolInspector`.
     package var inspectPool: (@Sendable (Name, [Endpoint], Keyring.Entry?) async -> CommandFailure?)?
     /// Sends a request, and returns the reason if it has failed. It must return when its task is cancelled.
-    package var callWebhook: (@Sendable (WebhookRequest) async -> String?)?
+    package var callWebhook: (@Sendable (WebhookRequest) async -> WebhookFailure?)?
 
     /// The configuration of a monitor in `directory`, named `a` by default.
     package init(

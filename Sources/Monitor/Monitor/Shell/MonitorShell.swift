@@ -36,8 +36,9 @@ final class MonitorShell {
     private var lastRefusal = ""
     /// This monitor's key, as stored in the key file.
     private var keptKey: Bytes?
-    private var webhookCall: Task<Void, Never>?
-    private var webhookCallsEnded: EventLoopFuture<Void>?
+    /// The calls that still run, by their numbers.
+    private var webhookCalls: [Int: (receiver: String, task: Task<Void, Never>, end: EventLoopFuture<Void>)] = [:]
+    private var webhookCallCount = 0
     private let queryQueue = DispatchQueue(label: "mon.queries")
     /// Completes when all queries in the background have ended.
     private var lastQuery: EventLoopFuture<Void>?
@@ -112,11 +113,11 @@ final class MonitorShell {
         guard !isStopped else { return disk?.waitForPendingWrites() ?? loop.makeSucceededVoidFuture() }
         isStopped = true
         ticks?.cancel()
-        webhookCall?.cancel()
+        for call in webhookCalls.values { call.task.cancel() }
         ceph?.close()
-        let ended = [messenger?.shutdown(), disk?.waitForPendingWrites(), webhookCallsEnded, lastQuery].compactMap {
-            $0
-        }
+        let ended =
+            [messenger?.shutdown(), disk?.waitForPendingWrites(), lastQuery].compactMap(\.self)
+            + webhookCalls.values.map(\.end)
         return EventLoopFuture.andAllComplete(ended, on: loop).assumeIsolated().map { [self] in
             // These retain the shell and the store, which another daemon may open next.
             (ceph, monitor, authenticator, disk, writeCallbacks) = (nil, nil, nil, nil, [])
@@ -201,20 +202,19 @@ extension MonitorShell: MonitorProcess {
         }
     }
 
-    func callWebhook(_ request: WebhookRequest, then done: @escaping (String?) -> Void) {
+    func callWebhook(_ request: WebhookRequest, then done: @escaping (WebhookFailure?) -> Void) {
         guard !isStopped, let call = configuration.callWebhook else { return }
         // A call that still runs goes to a webhook that has been replaced.
-        webhookCall?.cancel()
-        let result = loop.makePromise(of: String?.self)
-        webhookCall = result.completeWithTask { [previous = webhookCall] in
-            await previous?.value
-            return await call(request)
-        }
-        webhookCallsEnded = result.futureResult.assumeIsolated().map { [weak self] failure in
+        for former in webhookCalls.values where former.receiver == request.receiver { former.task.cancel() }
+        webhookCallCount += 1
+        let (result, number) = (loop.makePromise(of: WebhookFailure?.self), webhookCallCount)
+        let end = result.futureResult.assumeIsolated().map { [weak self] failure in
             guard let self, !isStopped else { return }
+            webhookCalls[number] = nil
             done(failure)
             messenger?.requestTurnEnd()
         }.nonisolated()
+        webhookCalls[number] = (request.receiver, result.completeWithTask { await call(request) }, end)
     }
 
     func runInBackground(_ query: @escaping @Sendable () -> CommandReply, then done: @escaping (CommandReply) -> Void) {

@@ -1,4 +1,4 @@
-/// What a webhook is told.
+/// What a receiver is told.
 struct WebhookMessage {
     enum Event: String {
         case health
@@ -18,52 +18,39 @@ struct WebhookMessage {
     let origin: Origin
     /// Nil if the sender does not know the cluster's health.
     let status: HealthReport.Severity?
-    private let headline: String
-    private var lines: [String] = []
-    private(set) var findings: [WebhookRecord.Finding] = []
+    /// It gives the priority. Nil for good news.
+    let effect: HealthProblem.Effect?
+    let headline: String
+    var lines: [String] = []
+    /// For programs.
+    var findings: [WebhookRecord.Finding] = []
+    var problems: [HealthProblem] = []
+    /// What people know once they have the message.
+    var alerts: [AlertState] = []
 
-    private static let detailsOfCheck = 3
     /// In bytes. Discord refuses more than 2,000 characters.
     private static let textLimit = 1900
 
     static func quorumLost(_ reason: String, from origin: Origin) -> Self {
         Self(
-            event: .quorumLost, origin: origin, status: .error, headline: "mon.\(origin.monitor) has lost the quorum",
-            lines: [reason, "Check the monitors' hosts, and the network between them."])
+            event: .quorumLost, origin: origin, status: .error, effect: .clientsStopped,
+            headline: "mon.\(origin.monitor) has lost the quorum",
+            lines: [reason, "Check the monitors' hosts, and the network between them."].filter { !$0.isEmpty })
     }
 
     static func quorumRestored(from origin: Origin) -> Self {
-        Self(event: .quorumRestored, origin: origin, status: nil, headline: "mon.\(origin.monitor) has a quorum again")
+        Self(
+            event: .quorumRestored, origin: origin, status: nil, effect: nil,
+            headline: "mon.\(origin.monitor) has a quorum again")
     }
 
-    /// Explains the findings that have changed, and only names the others.
-    static func health(
-        _ findings: [WebhookRecord.Finding], after delivered: [WebhookRecord.Finding], in health: HealthReport,
-        from origin: Origin
-    ) -> Self {
-        func list(_ label: String, _ codes: [String]) -> [String] {
-            codes.isEmpty ? [] : ["\(label): \(codes.joined(separator: ", "))"]
-        }
-        let gone = delivered.map(\.code).filter { code in !findings.contains { $0.code == code } }
-        let lines =
-            findings.filter { !delivered.contains($0) }.flatMap { explanation(of: $0, health.checks[$0.code]) }
-            + list("Unchanged", findings.filter(delivered.contains).map(\.code))
-            + list("Cleared", gone.filter { health.checks[$0] == nil })
-            + list("Muted", gone.filter { health.checks[$0] != nil })
-        let status = findings.map(\.severity).max() ?? .ok
-        return Self(
-            event: .health, origin: origin, status: status, headline: status.rawValue, lines: lines, findings: findings)
-    }
+    var title: String { Text.clean("Nacre \(origin.cluster): \(headline)") }
 
-    private static func explanation(of finding: WebhookRecord.Finding, _ check: HealthReport.Check?) -> [String] {
-        let details = (check?.detail ?? []).prefix(detailsOfCheck).map { "- \($0.message)" }
-        let advice = check?.advice.map { ["Advice: \($0)"] } ?? []
-        return ["\(finding.code): \(finding.summary.message)"] + details + advice
-    }
+    var wholeText: String { ([title] + lines.map(Text.clean)).joined(separator: "\n") }
 
-    /// The message for people.
+    /// The message, as far as a chat takes it.
     var text: String {
-        let whole = (["Nacre \(origin.cluster): \(headline)"] + lines).map(Text.clean).joined(separator: "\n")
+        let whole = wholeText
         guard whole.utf8.count > Self.textLimit else { return whole }
         // The last character may be cut in two.
         return String(decoding: whole.utf8.prefix(Self.textLimit), as: UTF8.self).dropLast() + "..."

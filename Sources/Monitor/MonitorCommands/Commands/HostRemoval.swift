@@ -294,9 +294,9 @@ extension HostCommands {
     private static func renewals(_ records: MonitorRecords) -> [String]? {
         var commands = records.dashboardUsers.map { "nacre dashboard user set \($0.name)" }
         if records.dashboard.settings != nil {
-            commands.append("nacre dashboard enable --generate    # or with a new certificate of your own")
+            commands.append("nacre dashboard renew --generate    # or with a new certificate of your own")
         }
-        if records.webhook != nil { commands.append("nacre webhook set -i FILE") }
+        commands += records.webhooks.map { "nacre webhook set \($0.name.map { $0 + " " } ?? "")-i FILE" }
         return commands.isEmpty ? nil : commands
     }
 }

@@ -21,7 +21,7 @@ enum OverviewCommands {
     /// The queries that only the dashboard sends.
     static let handlers: [String: any CommandHandler.Type] = [
         Overview.imagesCommand: Images.self, FileSystemOverview.command: Files.self,
-        UsageHistory.Series.command: History.self,
+        UsageHistory.Series.command: History.self, ImageLoadHistory.Series.command: HistoryOfImage.self,
     ]
 
     struct Images: ReportHandler {
@@ -40,6 +40,15 @@ enum OverviewCommands {
                 throw CommandFailure(EINVAL, "there is no range '\(Text.short(range))': give hour, day or month")
             }
             return view.usage.series(range, now: view.wallSeconds)
+        }
+    }
+
+    struct HistoryOfImage: ReportHandler {
+        var image: Name
+        var day = false
+
+        func reply(_ view: ClusterView) -> ImageLoadHistory.Series {
+            view.usage.images.series(of: image, forDay: day, now: view.wallSeconds)
         }
     }
 

@@ -136,7 +136,10 @@ package struct ScreenLine: Hashable, Sendable {
 extension Overview {
     /// The lines for a screen of this size, with as many images and log lines as fit.
     package func screen(width: Int, height: Int = .max, by order: ImageOrder = .writes) -> [ScreenLine] {
-        var lines = [ScreenLine(text: summary, tone: health.status.tone)]
+        let worst = health.diagnosis?.first.flatMap { $0.effect > .advice ? $0 : nil }
+        let tone = worst?.effect.isOutage == true ? .bad : health.status.tone
+        var lines = [ScreenLine(text: summary, tone: tone)]
+        if let worst { lines.append(ScreenLine(text: "  \(worst.summary) \(worst.cause)", tone: tone)) }
         for (_, check) in health.inOrder.prefix(5) where check.muted != true {
             lines.append(ScreenLine(text: "  " + check.summary.message, tone: check.severity.tone))
         }

@@ -8,7 +8,7 @@ extension ClusterStatus: ReadableReport {
         var monitors = "quorum \(here.map(\.name).joined(separator: ",")) at "
         monitors += here.map(\.addr).joined(separator: ", ")
         if !away.isEmpty { monitors += ", out of quorum: " + away.map(\.name).joined(separator: ", ") }
-        var text = "  cluster:\n    id:     \(fsid)\n    health: \(health.status.rawValue)\n"
+        var text = health.diagnosisText + "  cluster:\n    id:     \(fsid)\n    health: \(health.status.rawValue)\n"
         for (_, check) in health.inOrder where check.muted != true {
             text += "            \(check.summary.message)\n"
         }
@@ -47,6 +47,15 @@ extension HealthReport: ReadableReport {
             $0.value.severity == $1.value.severity ? $0.key < $1.key : $0.value.severity > $1.value.severity
         }
         .map { ($0.key, $0.value) }
+    }
+
+    /// The worst problems, as the first section of `status`.
+    fileprivate var diagnosisText: String {
+        guard let diagnosis, !diagnosis.isEmpty else { return "" }
+        let shown = diagnosis.prefix(5), more = diagnosis.count - shown.count
+        let lines = shown.flatMap { ["    \($0.summary)"] + $0.explanation.map { "      \($0)" } }
+        return (["  diagnosis:"] + lines).joined(separator: "\n")
+            + (more > 0 ? "\n    and \(more) more: see `nacre health detail`" : "") + "\n\n"
     }
 
     /// Informational notes that are not problems, by name.

@@ -6,7 +6,7 @@ import Wire
 /// Health checks for the requests and jobs of gateways and services.
 extension ClusterView {
     /// Longer than the failover of an OSD. With the delays of measuring and reporting, health warns within 40 s.
-    private static let slowRequestSeconds: UInt64 = 25
+    static let slowRequestSeconds: UInt64 = 25
     /// A job that has failed for less than this is retried without a warning.
     private static let failingJobSeconds: UInt64 = 120
 

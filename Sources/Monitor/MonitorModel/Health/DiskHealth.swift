@@ -2,7 +2,13 @@ import ClusterMap
 import Protocol
 import Wire
 
-extension ClusterView {
+/// The health checks about the disks of OSDs.
+struct DiskHealth {
+    let view: ClusterView
+    private var map: OSDMap { view.map }
+    private var records: MonitorRecords { view.records }
+
+
     /// More repairs than this indicate a bad disk.
     private static let repairWarningThreshold: UInt64 = 10
 
@@ -22,7 +28,9 @@ extension ClusterView {
                 "\(osd)\(machineSuffix(of: osd)): its \(records.disk(of: osd)) had \(count) damaged copies, which were replaced"
         }
         add(
-            "OSD_TOO_MANY_REPAIRS", .warning, "Too many repaired reads on \(damaged.count) OSDs", damaged.count, damaged
+            "OSD_TOO_MANY_REPAIRS", .warning, "Too many repaired reads on \(damaged.count) OSDs", damaged.count,
+            damaged,
+            for: osds.filter { records.repairs(of: $0).total > Self.repairWarningThreshold }.filling("ID")
         )
     }
 
@@ -31,23 +39,27 @@ extension ClusterView {
 
     /// Reports drives that predict their failure, are worn, or have errors.
     func checkDrives(_ add: AddCheck) {
-        var failing: [String] = [], worn: [String] = [], faulty: [String] = []
+        typealias Drives = [(osd: OSDID, line: String)]
+        var failing: Drives = [], worn: Drives = [], faulty: Drives = []
         for (osd, _) in map.osdsInOrder {
             guard let drive = records.drive(of: osd) else { continue }
             let names = [drive.model, drive.serial].compactMap(\.self).joined(separator: ", ")
             let subject =
                 "\(osd)\(machineSuffix(of: osd)): its \(records.disk(of: osd))" + (names.isEmpty ? "" : " (\(names))")
-            if drive.passed == false { failing.append("\(subject) fails its SMART assessment") }
+            if drive.passed == false { failing.append((osd, "\(subject) fails its SMART assessment")) }
             if let wear = drive.wear, wear >= Self.wearWarningThreshold {
-                worn.append("\(subject) has used \(wear) % of its endurance")
+                worn.append((osd, "\(subject) has used \(wear) % of its endurance"))
             }
-            if let errors = drive.errors, errors > 0 { faulty.append("\(subject) has \(errors) media errors") }
+            if let errors = drive.errors, errors > 0 { faulty.append((osd, "\(subject) has \(errors) media errors")) }
         }
-        add(
-            "DEVICE_HEALTH", .warning, "\(failing.count) osd(s) have a disk that expects to fail", failing.count,
-            failing)
-        add("DEVICE_WORN", .warning, "\(worn.count) osd(s) have a worn disk", worn.count, worn)
-        add("DEVICE_ERRORS", .warning, "\(faulty.count) osd(s) have a disk with media errors", faulty.count, faulty)
+        func report(_ name: String, _ disk: String, _ drives: Drives) {
+            add(
+                name, .warning, "\(drives.count) osd(s) have \(disk)", drives.count, drives.map(\.line),
+                for: drives.map(\.osd).filling("OSD"))
+        }
+        report("DEVICE_HEALTH", "a disk that expects to fail", failing)
+        report("DEVICE_WORN", "a worn disk", worn)
+        report("DEVICE_ERRORS", "a disk with media errors", faulty)
     }
 
     private func machineSuffix(of osd: OSDID) -> String { map.osds[osd]?.machine.map { Text.clean(" on \($0)") } ?? "" }

@@ -42,6 +42,6 @@ extension ClusterView {
             "\(pools.count) erasure-coded pool(s) may keep several shards of an object on one host", pools.count,
             pools.map {
                 "pool '\($0.name)' has a rule over OSDs or disks, and needs \($0.size) hosts for one over hosts"
-            })
+            }, for: pools.map { ["POOL": $0.name.text, "PROFILE": $0.erasure?.profile.text ?? ""] })
     }
 }

@@ -17,7 +17,8 @@ extension ClusterView {
         add(
             "MDS_UP_LESS_THAN_MAX", .warning, "\(short.count) file system(s) with fewer servers than max_mds",
             short.count,
-            short.map { "file system '\($0.name)' has \($0.ranks.count) of \($0.wantedRanks) active servers" })
+            short.map { "file system '\($0.name)' has \($0.ranks.count) of \($0.wantedRanks) active servers" },
+            for: short.map { ["NAME": "\($0.name)", "NUMBER": "\(max(1, $0.ranks.count))"] })
         let degraded = all.filter { $0.ranks.compactMap(metadataServers.beacon).contains { $0.state != .active } }
         add(
             "FS_DEGRADED", .warning, "\(degraded.count) file system(s) in a takeover", degraded.count,
@@ -25,9 +26,12 @@ extension ClusterView {
         let problems = metadataServers.servers.values.flatMap(\.beacon.problems)
         for (check, found) in Dictionary(grouping: problems, by: \.check) {
             let lines = Set(found.map { Text.clean($0.line) }).sorted()
+            let affected = all.filter {
+                $0.ranks.compactMap(metadataServers.beacon).flatMap(\.problems).contains { $0.check == check }
+            }
             add(
                 check.rawValue, check == .damage ? .error : .warning, "\(lines.count) \(check.summary)", lines.count,
-                lines)
+                lines, for: affected.map(\.name).filling("NAME"))
         }
     }
 

@@ -16,7 +16,7 @@ extension ClusterView {
             "GATEWAY_REFUSED", .warning, "\(refused.count) gateways refused (key): \(names(refused))", refused.count,
             refused.map {
                 "\(location($0)) is refused: the key of \($0.record.entity) has changed since it was connected"
-            }
+            }, for: Set(refused.map(\.record.entity)).sorted().filling("ENTITY")
         )
         let silent = missed.filter { !records.refuses($0.record) }
         add(
@@ -27,7 +27,7 @@ extension ClusterView {
             .filter { $0.value != DaemonOption.lifecycleDay.standard }
         add(
             "S3_SHORT_DAY", .warning, "lifecycle rules remove objects early", days.count,
-            days.map { "a day has \($0.value) seconds for \($0.target)" })
+            days.map { "a day has \($0.value) seconds for \($0.target)" }, for: days.map(\.target).filling("WHO"))
     }
 
     private func checkClients(_ add: AddCheck) {
@@ -42,7 +42,8 @@ extension ClusterView {
         let (displaced, waiting) = (locations(\.displaced), locations(\.waiting))
         add(
             "CLIENT_DISPLACED", .warning, "\(displaced.count) clients try to write to images that they have lost",
-            displaced.count, displaced.map { "writes fail from \($0)" })
+            displaced.count, displaced.map { "writes fail from \($0)" },
+            for: Set(reports.flatMap(\.displaced).map(\.image)).sorted().filling("IMAGE"))
         add(
             "CLIENT_AWAITS_SPACE", .warning, "\(waiting.count) clients wait for space", waiting.count,
             waiting.map { "writes wait from \($0)" })

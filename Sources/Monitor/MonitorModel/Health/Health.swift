@@ -5,16 +5,8 @@ import Wire
 extension ClusterView {
     /// The failing health checks, under Ceph's names.
     package var health: HealthReport {
-        var checks: [String: HealthReport.Check] = [:]
+        let add = AddCheck()
         var notes: [String: HealthReport.Check]?
-        func add(_ name: String, _ severity: HealthReport.Severity, _ message: String, count: Int, _ details: [String])
-        {
-            guard count > 0 else { return }
-            let lines = details.prefix(MonitorBounds.healthDetails).map { HealthReport.Check.Detail(message: $0) }
-            checks[name] = HealthReport.Check(
-                severity: severity, summary: .init(message: message, count: count), detail: lines,
-                advice: HealthAdvice.byCheck[name], muted: false)
-        }
         if !records.requiresAuth {
             let note = HealthReport.Check.Summary(message: "authentication is none: for this host only", count: 1)
             notes = ["AUTH_NONE": HealthReport.Check(severity: .ok, summary: note, detail: [])]
@@ -29,20 +21,18 @@ extension ClusterView {
                 detail: misnamed.prefix(MonitorBounds.healthDetails).map { .init(message: $0) })
         }
         let flags = map.flags.words
-        add("OSDMAP_FLAGS", .warning, "\(flags.joined(separator: ",")) flag(s) set", count: flags.count, [])
-        let full = map.namedPools.filter { $0.quota?.isReached == true }
+        // Only `pause` clears these two flags.
+        let settable = Set(flags.map { $0.hasPrefix("pause") ? "pause" : $0 }).sorted()
         add(
-            "POOL_FULL", .warning, "\(full.count) pool(s) full", count: full.count,
-            full.map {
-                "pool '\($0.name)' is full (\($0.hasFileData && hasFullOSD ? "no space" : "running out of quota"))"
-            })
-        checkQuotas(add)
+            "OSDMAP_FLAGS", .warning, "\(flags.joined(separator: ",")) flag(s) set", flags.count, [],
+            for: settable.filling("FLAG"))
+        QuotaHealth(self).check(add)
         checkNoOut(add)
         checkMonitors(add)
         checkLevel(add)
         checkOSDs(add)
-        checkDiskFaults(add)
-        checkDrives(add)
+        DiskHealth(view: self).checkDiskFaults(add)
+        DiskHealth(view: self).checkDrives(add)
         BacklogHealth.check(self, add)
         checkPGCounts(add)
         checkObjectClasses(add)
@@ -64,27 +54,16 @@ extension ClusterView {
         checkServices(add)
         checkFileSystems(add)
         WebHealth.check(self, add)
+        var checks = add.checks
         let mutes = records.mutes.filter {
             $0.covers(count: checks[$0.code]?.summary.count ?? 0, now: clocks.lowerBound)
         }
         for mute in mutes { checks[mute.code]?.muted = true }
         let worst = checks.values.filter { $0.muted != true }.map(\.severity).max() ?? .ok
-        return HealthReport(
+        var report = HealthReport(
             status: worst, checks: checks, mutes: mutes.map { HealthReport.Mute($0, now: wallSeconds) }, notes: notes)
-    }
-
-    /// Warns about pools that are near their quota, before writes fail.
-    private func checkQuotas(_ add: AddCheck) {
-        let near = map.namedPools.compactMap { pool -> String? in
-            guard let quota = pool.quota, !quota.isReached else { return nil }
-            let contents = contents(of: pool).withoutKept(in: pool, records)
-            let shares = [(contents.bytes, quota.bytes), (contents.objects, quota.objects)].filter { $0.1 > 0 }
-            guard let share = shares.map({ Double($0.0) / Double($0.1) }).max(), share >= FullRatio.nearQuota else {
-                return nil
-            }
-            return "pool '\(pool.name)' has \(Int(min(share, 1) * 100)) % of its quota"
-        }
-        add("POOL_NEAR_FULL", .warning, "\(near.count) pool(s) near their quota", near.count, near)
+        report.diagnosis = Diagnosis.problems(in: self, Findings(checks, arguments: add.arguments))
+        return report
     }
 
     /// PGs keep their old OSDs when their rule finds too few, so they look healthy until one fails.
@@ -96,7 +75,9 @@ extension ClusterView {
             guard let fewest = short.map({ $0.placement.up.count { $0 != .none } }).min() else { return nil }
             return "the rule of pool '\(pool.name)' finds only \(fewest) of \(pool.size) OSDs for \(short.count) pg(s)"
         }
-        add("POOL_UNPLACEABLE", .warning, "\(lines.count) pool(s) cannot be placed by their rule", lines.count, lines)
+        add(
+            "POOL_UNPLACEABLE", .warning, "\(lines.count) pool(s) cannot be placed by their rule", lines.count, lines,
+            for: map.osdsInOrder.filter { $0.record.isUp && !$0.record.isIn }.map(\.id).filling("OSD"))
     }
 
     private func checkOSDs(_ add: AddCheck) {
@@ -106,7 +87,8 @@ extension ClusterView {
             "OSD_DOWN", .warning, "\(down.count) osds down", down.count,
             down.map { id, record in
                 let problem = records.diskProblem(of: id) ?? LinkHealth(self).networkProblem(of: id, record)
-                return (record.downAt == .none ? "\(id) was never up" : "\(id) is down since epoch \(record.downAt)")
+                let since = records.downTime(of: id).map { " since \(Text.time($0))" } ?? ""
+                return (record.downAt == .none ? "\(id) was never up" : "\(id) is down\(since)")
                     + locationText(of: id) + (problem.map { ": \($0)" } ?? "")
             })
         let size = map.pools.values.map(\.size).max() ?? 0

@@ -102,7 +102,7 @@ package enum HealthAdvice {
             "NVME_NO_GATEWAY":
                 "start a gateway with --nvme-listen, for hosts without a key with --allow-remote; `nacre nvme prune HOST` forgets disks that are gone",
             "DASHBOARD_CERTIFICATE":
-                "`nacre dashboard enable` renews a generated one; give your own with --certificate and --private-key",
+                "`nacre dashboard renew` renews a generated one; give your own with --certificate and --private-key",
             "WEBHOOK_FAILING": "`nacre webhook status` shows why; `nacre webhook set -i FILE` replaces the URL",
             "GATEWAY_REFUSED": "give them their new keys: `nacre auth get ENTITY -o KEYRING`",
             "HOST_TURN_SILENT":

@@ -13,6 +13,19 @@ struct LinkHealth {
 
     /// A shorter fault may be the failure of an OSD, before it is marked down. An OSD that runs is heard in this time.
     private static let lastingMilliseconds: UInt64 = 5000
+    private static let portAdvice = "check the link, and this port in the firewalls"
+
+    /// A fault between an OSD and its peers. A fault that clients report has no peers.
+    struct Finding {
+        let osd: OSDID
+        var peers: [OSDID] = []
+        let symptom: String
+        let advice: String
+
+        var line: String { "\(symptom): \(advice)" }
+    }
+
+    var findings: [Finding] { probeFindings + peerFindings + clientFindings }
 
     private func isRunning(_ osd: OSDID) -> Bool {
         isHeard(osd) && map.osds[osd]?.isKnownDead == false
@@ -23,12 +36,12 @@ struct LinkHealth {
         links.lastHeard[osd].map { view.nowMilliseconds < $0 + Self.lastingMilliseconds } == true
     }
 
-    func check(_ add: ClusterView.AddCheck) {
-        let findings = probeFindings + peerFindings + clientFindings, count = Set(findings.map(\.osd)).count
+    func check(_ add: AddCheck) {
+        let findings = findings, count = Set(findings.map(\.osd)).count
         add("OSD_NETWORK_FAULT", .warning, "the network to \(count) osd(s) is faulty", count, findings.map(\.line))
     }
 
-    private var probeFindings: [(osd: OSDID, line: String)] {
+    private var probeFindings: [Finding] {
         var probers: [LinkFault: [OSDID]] = [:]
         for (id, record) in map.osdsInOrder where record.isUp {
             for fault in links.probeFaults(of: id) where map.isUp(fault.osd) || fault.passesSmallPackets {
@@ -40,15 +53,15 @@ struct LinkHealth {
             let address = (fault.isOnClusterNetwork ? record?.clusterEndpoint : record?.endpoint).map { "\($0)" } ?? ""
             let location = "\(fault.osd) at \(address) (\(fault.isOnClusterNetwork ? "cluster" : "public") network)"
             let names = probers.prefix(3).map(\.description).joined(separator: ", ")
-            let line =
+            let (symptom, advice) =
                 fault.passesSmallPackets
-                ? "\(location) exchanges no large packets with \(names): give all hosts and switches the same MTU"
-                : "\(location) cannot be reached from \(names): check the link, and this port in the firewalls"
-            return (osd: fault.osd, line: line)
+                ? ("exchanges no large packets with", "give all hosts and switches the same MTU")
+                : ("cannot be reached from", Self.portAdvice)
+            return Finding(osd: fault.osd, peers: probers, symptom: "\(location) \(symptom) \(names)", advice: advice)
         }.sorted { $0.line < $1.line }
     }
 
-    private var peerFindings: [(osd: OSDID, line: String)] {
+    private var peerFindings: [Finding] {
         let faults = links.faults(now: view.nowMilliseconds).filter {
             isHeard($0.link.from) && isRunning($0.link.to)
                 && (!map.isUp($0.link.from) || $0.duration >= Self.lastingMilliseconds)
@@ -58,11 +71,13 @@ struct LinkHealth {
                 faults.allSatisfy { $0.link.symptom == .noHeartbeats }
                 ? "check the link, the firewalls and the MTU"
                 : "check the link, the firewalls and for duplicate addresses"
-            return (osd, "\(osd)\(view.locationText(of: osd)): \(faults.description(for: osd)): \(advice)")
+            return Finding(
+                osd: osd, peers: faults.map(\.link.to),
+                symptom: "\(osd)\(view.locationText(of: osd)): \(faults.description(for: osd))", advice: advice)
         }
     }
 
-    private var clientFindings: [(osd: OSDID, line: String)] {
+    private var clientFindings: [Finding] {
         var clients: [OSDID: Set<String>] = [:]
         for client in links.clientFaults {
             for (osd, since) in client.osds where map.isUp(osd) && isRunning(osd) {
@@ -74,19 +89,23 @@ struct LinkHealth {
         return clients.sorted { $0.key < $1.key }.map { osd, names in
             let address = map.osds[osd]?.endpoint.map { " at \($0)" } ?? ""
             let effect = map.osds[osd]?.isAvoided == true ? ", so other OSDs are primary for it" : ""
-            return (
-                osd,
-                "\(osd)\(address) cannot be reached from \(names.sorted().prefix(3).joined(separator: ", "))\(effect): "
-                    + "check the link, and this port in the firewalls"
-            )
+            let clients = names.sorted().prefix(3).joined(separator: ", ")
+            return Finding(
+                osd: osd, symptom: "\(osd)\(address) cannot be reached from \(clients)\(effect)",
+                advice: Self.portAdvice)
         }
+    }
+
+    /// True if the monitors hear an OSD that is down. The session of a host without power stays open for a while, so
+    /// only what has arrived since it went down counts.
+    func runsWhileDown(_ osd: OSDID, _ record: OSDRecord) -> Bool {
+        isRunning(osd) && view.nowMilliseconds - (links.lastHeard[osd] ?? 0) < view.millisecondsDown(osd) ?? .max
+            && view.isConnected(OSDIncarnation(id: osd, incarnation: record.incarnation))
     }
 
     /// Explains why an OSD is down although the monitors hear it; nil if they do not.
     func networkProblem(of osd: OSDID, _ record: OSDRecord) -> String? {
-        guard isRunning(osd), let address = record.clusterEndpoint ?? record.endpoint,
-            view.isConnected(OSDIncarnation(id: osd, incarnation: record.incarnation))
-        else { return nil }
+        guard runsWhileDown(osd, record), let address = record.clusterEndpoint ?? record.endpoint else { return nil }
         if record.slowStage == .setAside { return "it runs, but is set aside: see OSD_SLOW" }
         let network = record.clusterEndpoint == nil ? "public" : "cluster"
         return "it is connected to the monitors, and rejoins when it and its peers get heartbeats over the \(network) "

@@ -29,7 +29,8 @@ extension ClusterView {
         add(
             "HOST_TURN_SILENT", .warning,
             "host \(lock.host) has the turn and has been silent for \(lockSilence / 60_000) minutes: no other host can be upgraded",
-            isStuck ? 1 : 0, missing.isEmpty ? ["it has not restarted"] : missing.map { "\($0) is down" })
+            isStuck ? 1 : 0, missing.isEmpty ? ["it has not restarted"] : missing.map { "\($0) is down" },
+            for: [["HOST": lock.host]])
     }
 
     /// Whether all daemons of a host serve again, after the restart that it has announced.

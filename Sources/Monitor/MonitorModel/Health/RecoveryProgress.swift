@@ -58,13 +58,11 @@ extension ClusterView {
         return sum
     }
 
-    typealias AddCheck = (String, HealthReport.Severity, String, Int, [String]) -> Void
-
     /// Reports problems with data: bad copies, and objects that no available OSD has.
     func checkData(_ states: [PGState], _ add: AddCheck) {
         let damaged = states.filter { $0.statistics.map { $0.inconsistent > 0 } ?? false }
         let errors = damaged.reduce(0) { $0 + Int($1.statistics?.scrubErrors ?? 0) }
-        add("OSD_SCRUB_ERRORS", .error, "\(errors) scrub errors", errors, [])
+        add("OSD_SCRUB_ERRORS", .error, "\(errors) scrub errors", errors, [], for: damaged.map(\.id).filling("PGID"))
         let lost = states.filter { ($0.statistics?.counts.unfound ?? 0) > 0 }
         let kinds = [(damaged.count, "inconsistent"), (lost.count, "with unfound objects")].filter { $0.0 > 0 }
         add(
@@ -94,16 +92,18 @@ extension ClusterView {
     /// Reports PGs whose data was not verified for two intervals. A scrub is due after one and a half at most.
     func checkScrubs(_ states: [PGState], _ add: AddCheck) {
         var intervals: [OSDID: UInt64] = [:]
-        let lines = states.compactMap { state -> String? in
+        let late = states.compactMap { state -> (id: PGID, line: String)? in
             guard let last = state.statistics?.lastDeepScrub, last > 0, let osd = state.pg.placement.primary else {
                 return nil
             }
             let interval = intervals[osd] ?? deepScrubInterval(of: osd)
             intervals[osd] = interval
             guard wallSeconds - min(wallSeconds, last) > 2 * interval + 60 else { return nil }
-            return "pg \(state.id) was not deep-scrubbed since \(TextFormat.time(last))"
+            return (state.id, "pg \(state.id) was not deep-scrubbed since \(TextFormat.time(last))")
         }
-        add("PG_NOT_DEEP_SCRUBBED", .warning, "\(lines.count) pgs not deep-scrubbed in time", lines.count, lines)
+        add(
+            "PG_NOT_DEEP_SCRUBBED", .warning, "\(late.count) pgs not deep-scrubbed in time", late.count,
+            late.map(\.line), for: late.map(\.id).filling("PGID"))
     }
 
     private func deepScrubInterval(of osd: OSDID) -> UInt64 {

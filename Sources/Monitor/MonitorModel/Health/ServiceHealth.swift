@@ -3,7 +3,10 @@ extension ClusterView {
     func checkServices(_ add: AddCheck) {
         for (check, problems) in Dictionary(grouping: services.reports.flatMap(\.problems), by: \.check) {
             let lines = Set(problems.map { Text.clean(String($0.line.prefix(MonitorBounds.line))) }).sorted()
-            add(check.rawValue, check.severity, "\(lines.count) \(check.summary)", lines.count, lines)
+            add(
+                check.rawValue, check.severity, "\(lines.count) \(check.summary)", lines.count, lines,
+                for: Set(problems.compactMap(\.subject)).sorted()
+                    .filling(check.rawValue.hasPrefix("MIRROR") ? "POOL" : "TARGET"))
         }
         if services.isMissing(.backup, now: nowMilliseconds) {
             add("BACKUP_IDLE", .warning, "no backup service runs the schedules", 1, [])

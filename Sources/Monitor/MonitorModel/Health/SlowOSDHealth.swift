@@ -15,7 +15,7 @@ package struct SlowOSDHealth {
 
     package init(_ view: ClusterView) { self.view = view }
 
-    func check(_ add: ClusterView.AddCheck) {
+    func check(_ add: AddCheck) {
         let slow = lines.sorted { $0.key < $1.key }.map(\.value)
         add("OSD_SLOW", .warning, "\(slow.count) slow osd(s)", slow.count, slow)
         let paths = view.watch.slowOSDs.links.unexplainedPaths.map {

@@ -19,12 +19,17 @@ package enum FullRatio {
 
 /// The checks of the space on OSDs.
 extension ClusterView {
+    var fullOSDs: [OSDID] {
+        watch.reports.filter { osd, report in
+            map.osds[osd] != nil && report.statistics.capacity > 0
+                && (report.statistics.isFull || usedShare(of: osd) >= FullRatio.full)
+        }.keys.sorted()
+    }
+
     func checkSpace(_ states: [PGState], _ add: AddCheck) {
         let reporting = watch.reports.filter { map.osds[$0.key] != nil && $0.value.statistics.capacity > 0 }.keys
             .sorted()
-        let full = reporting.filter {
-            watch.reports[$0]?.statistics.isFull == true || usedShare(of: $0) >= FullRatio.full
-        }
+        let full = fullOSDs
         let near = reporting.filter { !full.contains($0) && usedShare(of: $0) >= FullRatio.near }
         func line(_ osd: OSDID) -> String { "\(osd) is \(Int(usedShare(of: osd) * 100)) % full" }
         add("OSD_NEARFULL", .warning, "\(near.count) nearfull osd(s)", near.count, near.map(line))

@@ -33,7 +33,7 @@ package struct StretchHealth {
         return StretchLayout(rooms, view.map).lastingProblems.map(\.text) + (votes.map { [$0] } ?? [])
     }
 
-    static func check(_ view: ClusterView, _ add: ClusterView.AddCheck) {
+    static func check(_ view: ClusterView, _ add: AddCheck) {
         guard view.map.flags.contains(.stretched) else { return }
         let health = StretchHealth(view)
         health?.checkCopies(add)
@@ -42,7 +42,7 @@ package struct StretchHealth {
         add("STRETCH_LAYOUT", .warning, "the loss of one site may stop the cluster", problems.count, problems)
     }
 
-    private func checkCopies(_ add: ClusterView.AddCheck) {
+    private func checkCopies(_ add: AddCheck) {
         let type = view.map.crush.types[rooms.type] ?? "room"
         let missing = rooms.both.map { (room: $0, pgs: pgsMissing(in: $0)) }.filter { $0.pgs > 0 }
         let count = min(missing.reduce(0) { $0 + $1.pgs }, view.map.pools.values.reduce(0) { $0 + Int($1.groupCount) })

@@ -27,6 +27,7 @@ extension ClusterView {
         let recent = records.crashes.filter { $0.archived == nil && $0.seconds + Self.recentCrashSeconds > wallSeconds }
         add(
             "RECENT_CRASH", .warning, "\(recent.count) daemons have recently crashed", recent.count,
-            recent.reversed().map { "\($0.entityName) crashed on host \($0.utsnameHostname) at \($0.timestamp)" })
+            recent.reversed().map { "\($0.entityName) crashed on host \($0.utsnameHostname) at \($0.timestamp)" },
+            for: recent.suffix(1).map(\.crashId).filling("ID"))
     }
 }

@@ -22,6 +22,8 @@ package struct DashboardSettings: Report, Hashable, Sendable {
     /// False if each host listens only at the address of its monitor.
     package var listensEverywhere: Bool
     package var certificate: DashboardCertificate
+    /// The addresses and networks whose `X-Forwarded-For` is believed. From level 12 on.
+    package var trustedProxies: [String]?
 
     package init(port: UInt16, listensEverywhere: Bool, certificate: DashboardCertificate) {
         (self.port, self.listensEverywhere, self.certificate) = (port, listensEverywhere, certificate)
@@ -87,6 +89,16 @@ package struct DashboardState: Sendable {
     /// The jobs of all hosts, as far as this monitor has learned them.
     package var jobs: [JobRecord] { records.jobs }
 
+    package func tokens(of user: String, now: UInt64) -> [DashboardToken] {
+        records.validTokens(now: now).filter { $0.user == user }
+    }
+
+    /// Nil if there is no such token, or if it has ended.
+    package func token(withHash hash: String, now: UInt64) -> (token: DashboardToken, key: Keyring.Entry)? {
+        records[MonitorRecords.dashboardTokenKey(hash)].flatMap { try? DashboardToken(json: $0) }
+            .flatMap { token in records.key(of: token, now: now).map { (token, $0) } }
+    }
+
     package func login(_ name: String) -> (user: DashboardUser, key: Keyring.Entry)? {
         records.dashboardUser(name).flatMap { user in records.key(of: user).map { (user, $0) } }
     }
@@ -118,5 +130,6 @@ extension MapDraft {
         for user in records.dashboardUsers where user.entity == entity.text {
             setRecord(MonitorRecords.dashboardUserKey(user.name), to: nil)
         }
+        removeDashboardTokens { $0.entity == entity.text }
     }
 }

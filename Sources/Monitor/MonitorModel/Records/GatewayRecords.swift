@@ -43,6 +43,13 @@ extension MonitorRecords {
         self[Self.key(ofGateway: name)].flatMap { try? GatewayRecord(decoding: $0) }
     }
 
+    fileprivate static func lastImagesKey(_ name: String) -> Bytes { Bytes("gateway-images/\(name)") }
+
+    /// The images that were in use when a gateway went silent; nil if they are unknown.
+    package func lastImages(ofGateway name: String) -> [String]? {
+        self[Self.lastImagesKey(name)].flatMap { try? [String](json: $0) }
+    }
+
     /// The checksum of an entity's current key; 0 if it has none.
     package func keyChecksum(of entity: String) -> UInt32 {
         guard let secret = EntityName(entity).flatMap({ self.entity($0) })?.secret else { return 0 }
@@ -65,6 +72,14 @@ extension MapDraft {
     package mutating func setGateway(_ name: String, to gateway: GatewayRecord?) {
         let (key, value) = MonitorRecords.gatewayRecordChange(name, gateway)
         if records[key] != value { setRecord(key, to: value) }
+        if gateway?.silentSince ?? 0 == 0, records[MonitorRecords.lastImagesKey(name)] != nil {
+            setRecord(MonitorRecords.lastImagesKey(name), to: nil)
+        }
+    }
+
+    /// Keeps them for later leaders, while the gateway is silent.
+    package mutating func setLastImages(_ images: [String], ofGateway name: String) {
+        if map.supports(.downTimes) { setRecord(MonitorRecords.lastImagesKey(name), to: images.json()) }
     }
 
     /// Records that the gateways that use this entity's key have received its new one.

@@ -38,18 +38,22 @@ import Wire
 /// | `estranged/` + OSD | an epoch in which its history differs from the monitors', for which it was refused |
 /// | `noout/` + OSD, bucket or class | empty; there while these OSDs stay in |
 /// | `gateway/` + name | `GatewayRecord` |
+/// | `gateway-images/` + name | the images of a silent gateway, as JSON; from level 12 on |
 /// | `nvme-host/` + NQN | `NVMeHost` as JSON; from level 11 on |
 /// | `nvme-keys/` + NQN | its TLS keys as JSON; from level 11 on |
 /// | `dashboard` | `DashboardStatus` as JSON; from level 11 on |
 /// | `dashboard-user/` + name | `DashboardUser` as JSON; from level 11 on |
 /// | `dashboard-job/` + id | `JobRecord` as JSON; from level 12 on |
+/// | `dashboard-token/` + hash | `DashboardToken` as JSON; from level 12 on |
 /// | `webhook` | `WebhookRecord` as JSON; from level 11 on |
+/// | `webhook/` + name | that of a named receiver; from level 12 on |
 /// | `undo/pool/` + number | `UndoStatus.KeptPool` as JSON; from level 12 on, like the next three |
 /// | `undo/saved/` + number + `/` + key | a record that the deletion of that pool has removed |
 /// | `undo/space` | the `UndoStatus.Space` that quotas leave out, as JSON |
 /// | `undo/given-up` | when entries were last given up for their space, in seconds since 1970 |
 /// | `key/` + name | a value of `config-key set` |
 /// | `time/` + what | when OSDs went up or down last, or in or out, in seconds since 1970 |
+/// | `time/down/` + OSD | since when it is down; from level 12 on |
 /// | `log/` + channel | how many lines it has had |
 /// | `log/` + channel + `/` + index | one of the latest lines, a `LogLine` |
 /// | `log/audit-share/` + index | that line's number and `AuditShare`; from level 12 on |

@@ -39,6 +39,7 @@ extension ClusterView {
         let names = records.keptIn
         add(
             "OSD_FLAGS", .warning, "\(names.count) OSDs or CRUSH nodes or device classes have noout set", names.count,
-            names.map { "\($0) has flags noout: `nacre osd unset-group noout \($0)` ends that" })
+            names.map { "\($0) has flags noout: `nacre osd unset-group noout \($0)` ends that" },
+            for: names.filling("NAME"))
     }
 }

@@ -22,6 +22,21 @@ extension MonitorRecords {
 
     /// The time in seconds since 1970; 0 if it has not happened since the monitors record it.
     package func time(of change: OSDChange) -> UInt64 { self[change.key].flatMap { UInt64(String($0)) } ?? 0 }
+
+    fileprivate static func downTimeKey(_ osd: OSDID) -> Bytes { Bytes("time/down/\(osd.rawValue)") }
+
+    /// Nil for an OSD that is up, or that went down below level 12.
+    package func downTime(of osd: OSDID) -> UInt64? { self[Self.downTimeKey(osd)].flatMap { UInt64(String($0)) } }
+}
+
+extension ClusterView {
+    /// For how long an OSD has been down at least; nil if that is unknown.
+    func millisecondsDown(_ osd: OSDID) -> UInt64? {
+        let recorded = records.downTime(of: osd).flatMap {
+            $0 > wallSeconds ? nil : (max(wallSeconds - $0, 1) - 1) * 1000
+        }
+        return [recorded, watch.downSince[osd].map { nowMilliseconds - $0 }].compactMap(\.self).max()
+    }
 }
 
 extension MapDraft {
@@ -34,6 +49,18 @@ extension MapDraft {
                     || before.osds.keys.contains(where: { map.osds[$0] == nil })
             else { continue }
             setRecord(change.key, to: Bytes("\(seconds)"))
+            if change == .up, map.supports(.downTimes) { recordDownTimes(since: before, at: seconds) }
+        }
+    }
+
+    private mutating func recordDownTimes(since before: OSDMap, at seconds: UInt64) {
+        for (osd, former) in before.osdsInOrder where former.isUp != map.osds[osd]?.isUp {
+            let key = MonitorRecords.downTimeKey(osd)
+            if map.osds[osd]?.isUp == false {
+                setRecord(key, to: Bytes("\(seconds)"))
+            } else if records[key] != nil {
+                setRecord(key, to: nil)
+            }
         }
     }
 }

@@ -1,3 +1,3 @@
 enum WebhookCommandGroup: CommandPrefix {
-    static let (words, help, isShown) = ("webhook", "Send changes of health to a chat service or to ntfy.", true)
+    static let (words, help, isShown) = ("webhook", "Send alerts to a chat service, to ntfy or by e-mail.", true)
 }

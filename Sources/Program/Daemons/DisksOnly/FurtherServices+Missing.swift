@@ -16,7 +16,9 @@ extension FurtherServices {
         _ configuration: MetadataServerConfiguration, monitors: [Endpoint], key: KeySource, _ logger: Logger
     ) async throws(CommandError) -> @Sendable () async -> Void { throw missing("file systems") }
 
-    static func callWebhook(_ request: WebhookRequest) async -> String? { missing("webhooks").description }
+    static func callWebhook(_ request: WebhookRequest) async -> WebhookFailure? {
+        WebhookFailure(missing("webhooks").description)
+    }
 
     static func runBackups(on cluster: Cluster, name: String, _ logger: Logger) async {
         logger.error("this host runs no backups: \(missing("backups").description)")

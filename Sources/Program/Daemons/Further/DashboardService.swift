@@ -41,6 +41,13 @@ private struct DashboardService {
         self.host = host
         let logins = Logins(logger: logger) { name in
             await monitor.dashboardState()?.login(name).map { Account(passwordHash: $0.user.passwordHash, key: $0.key) }
+        } tokens: { secret in
+            let now = UInt64(clamping: time(nil))
+            return await monitor.dashboardState()?.token(withHash: secret.hash, now: now).map { token, key in
+                Session(
+                    user: "token:\(token.name)", key: key, token: secret.text,
+                    secondsLeft: token.expires.map { Int(clamping: $0 - now) })
+            }
         }
         site = DashboardSite(logins: logins, directory: directory, logger: logger) { await monitor.dashboardState() }
     }
@@ -51,7 +58,7 @@ private struct DashboardService {
         let endpoint = Endpoint(host: settings.listensEverywhere ? "::" : host, port: settings.port)
         if server?.endpoint != endpoint { await server.take()?.stop() }
         do {
-            let configuration = try configuration(settings.certificate)
+            let configuration = try configuration(settings)
             if let server {
                 server.use(configuration)
             } else {
@@ -72,14 +79,15 @@ private struct DashboardService {
         await site.stop()
     }
 
-    private func configuration(_ stored: DashboardCertificate) throws -> WebServer.Configuration {
+    private func configuration(_ settings: DashboardSettings) throws -> WebServer.Configuration {
+        let stored = settings.certificate, proxies = (settings.trustedProxies ?? []).compactMap { IPNetwork($0) }
         let certificate = Certificate(pem: stored.chain), machine = HostName.current.lowercased()
         let names = ["localhost", host.lowercased(), machine, String(machine.prefix { $0 != "." })]
         let requestGuard = RequestGuard { names.contains($0) || certificate?.covers($0) == true }
         return WebServer.Configuration(
             encryption: try .server(chain: stored.chain, privateKey: stored.privateKey),
-            responder: WebResponder(requestGuard, securityPolicy: PageFile.securityPolicy) { [site] in
-                await site.respond(to: $0)
-            })
+            responder: WebResponder(
+                requestGuard, securityPolicy: PageFile.securityPolicy, proxies: proxies,
+                isHealthy: { [site] in await site.hasQuorum }, site: { [site] in await site.respond(to: $0) }))
     }
 }

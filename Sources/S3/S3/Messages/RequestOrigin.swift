@@ -22,19 +22,10 @@ struct RequestOrigin: Sendable {
         }
         guard isTrusted(address) else { return }
         tlsVersion = nil
-        // Each proxy appends the address of its own client. Addresses to the left of the rightmost untrusted address
-        // could be forged.
-        let chain = list("x-forwarded-for").map(Self.withoutPort)
-        address = chain.last { !isTrusted($0) } ?? chain.first ?? address
+        address = proxies.client(behind: address, forwardedFor: list("x-forwarded-for"))
         let schemes = list("x-forwarded-proto")
         mayCarryKeys = schemes.allSatisfy { $0.lowercased() == "https" }
         if !schemes.isEmpty { isSecure = mayCarryKeys }
-    }
-
-    /// Some proxies write `192.0.2.1:4711` or `[2001:db8::1]:4711`.
-    private static func withoutPort(_ text: String) -> String {
-        if text.hasPrefix("[") { return String(text.dropFirst().prefix { $0 != "]" }) }
-        return text.count { $0 == ":" } == 1 ? String(text.prefix { $0 != ":" }) : text
     }
 
     var scheme: String { isSecure ? "https" : "http" }

@@ -68,7 +68,7 @@ final class MonitorNetwork {
             stored()
         }
 
-        func callWebhook(_ request: WebhookRequest, then done: @escaping (String?) -> Void) {
+        func callWebhook(_ request: WebhookRequest, then done: @escaping (WebhookFailure?) -> Void) {
             let failure = network.webhookFailure
             network.webhookCalls.append(request)
             network.after(network.webhookDelay) { [self, run] in if monitor != nil, self.run == run { done(failure) } }
@@ -119,7 +119,7 @@ final class MonitorNetwork {
 
     /// The calls of the webhook, how further ones end, and how many milliseconds they take.
     var webhookCalls: [WebhookRequest] = []
-    var webhookFailure: String?
+    var webhookFailure: WebhookFailure?
     var webhookDelay: UInt64 = 10
 
     /// Starts a quorum of monitors with these names. Their first map has no PGs.

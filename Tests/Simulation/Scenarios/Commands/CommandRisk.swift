@@ -15,7 +15,7 @@ package struct CommandRisk {
         "osd balance",
         "osd scrub", "osd deep-scrub", "osd repair", "osd erasure-code-profile", "osd crush rule", "pool create",
         "pool init", "pool scrub", "pool deep-scrub", "pool repair", "nvme setup", "nvme prune", "host locate",
-        "stretch enable", "mgr", "webhook", "undo", "config set global undo_period",
+        "stretch enable", "mgr", "undo", "config set global undo_period",
     ]
     private static let harmlessSettings = ["pg_num", "compression_mode"]
     private static let destructive = [

@@ -26,6 +26,18 @@ public enum LastingFault: CaseIterable, Sendable {
         case .fullDisks: "CLIENT_REQUESTS_FAIL"
         }
     }
+
+    /// The effect with which the diagnosis must begin, and words of its cause.
+    var diagnosis: (effect: HealthProblem.Effect, cause: String) {
+        switch self {
+        case .blockedPort, .lostReplies: (.clientsStopped, "osd.")
+        case .isolatedGateways: (.redundancyReduced, "not report")
+        case .hangingDisks: (.clientsStopped, "isks")
+        case .fullDisks: (.clientsStopped, "full")
+        case .deadOSDs: (.clientsStopped, "is down")
+        case .pausedOSDs: (.clientsStopped, "The OSDs are paused")
+        }
+    }
 }
 
 extension SimulatedCluster {
@@ -41,6 +53,10 @@ extension SimulatedCluster {
         let reported = healthChecks
         var problems =
             reported?.contains(fault.check) == true ? [] : ["health shows \(reported ?? []), not \(fault.check)"]
+        let (first, expected) = (healthReport?.diagnosis?.first, fault.diagnosis)
+        if first?.effect != expected.effect || first?.cause.contains(expected.cause) != true {
+            problems.append("the diagnosis begins with \(first.map { "\($0.effect): \($0.cause)" } ?? "nothing")")
+        }
         for disk in disks { disk?.device.heldBack = 0..<0 }
         administrator.command("osd unset", ["key": "pause"])
         try endFaults()
@@ -64,10 +80,12 @@ extension SimulatedCluster {
     }
 
     /// The names of the failing checks; nil if the monitors do not answer.
-    private var healthChecks: [String]? {
+    private var healthChecks: [String]? { healthReport?.checks.keys.sorted() }
+
+    private var healthReport: HealthReport? {
         let number = administrator.command("health")
         run(milliseconds: 1000)
-        return administrator.takeReply(number).flatMap { try? HealthReport(json: $0.output) }?.checks.keys.sorted()
+        return administrator.takeReply(number).flatMap { try? HealthReport(json: $0.output) }
     }
 
     /// Nil as soon as health is OK. Otherwise, the checks that are left after this time.

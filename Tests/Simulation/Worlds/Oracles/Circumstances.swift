@@ -29,6 +29,9 @@ final class Circumstances {
     private var cleanStarts: [FaultInjector.Period] = []
     private var lastInactive: [PGID: UInt64] = [:]
     private(set) var lastUnclean: UInt64 = 0
+    /// When all PGs were last active, and clean.
+    private(set) var lastAvailable: UInt64 = 0
+    private(set) var lastClean: UInt64 = 0
 
     init(_ site: Site, _ faults: FaultInjector, found: @escaping (Finding) -> Void) {
         (self.site, self.faults, self.found) = (site, faults, found)
@@ -58,6 +61,8 @@ final class Circumstances {
             if !state.contains(.active) || state.contains(.recoveryUnfound) { lastInactive[pg] = now }
             if !state.contains(.clean) { lastUnclean = now }
         }
+        if !lastInactive.values.contains(now) { lastAvailable = now }
+        if lastUnclean != now { lastClean = now }
     }
 
     var isClean: Bool { lastUnclean < ago(seconds: 2) }

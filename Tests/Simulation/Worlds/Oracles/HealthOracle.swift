@@ -37,6 +37,9 @@ final class HealthOracle {
         if let (number, time) = query, let reply = cluster.takeReply(number) {
             query = nil
             if let report = try? HealthReport(json: reply.output), time >= run.ago(seconds: 3) {
+                if let first = report.diagnosis?.first, first.cause != last?.report.diagnosis?.first?.cause {
+                    run.site.trace("diagnosis: \(first.summary) \(first.cause) \(first.remedy)")
+                }
                 if report.checks.keys.sorted() != last?.report.checks.keys.sorted() {
                     run.site.trace(
                         "health: \(report.checks.sorted { $0.key < $1.key }.map { "\($0) (\($1.summary.message))" })")
@@ -107,6 +110,7 @@ final class HealthOracle {
 
     private func checkNaming(_ fault: Fault, _ report: HealthReport) {
         guard mustBeNamed(fault), run.keepsQuorum(despite: fault), report.mutes?.isEmpty != false else { return }
+        DiagnosisOracle(run, fault).check(report)
         let text = report.checks.values.flatMap { [$0.summary.message] + $0.detail.map(\.message) }.joined(
             separator: " ")
         let names = fault.hosts.flatMap { host in
