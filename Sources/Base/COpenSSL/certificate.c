@@ -65,6 +65,10 @@ int nacre_certificate_covers(const nacre_certificate *certificate, const char *h
     return X509_check_ip_asc(x509, host, 0) == 1 || (host[0] != '.' && X509_check_host(x509, host, 0, 0, NULL) == 1);
 }
 
+int nacre_certificate_issued(const nacre_certificate *issuer, const nacre_certificate *subject) {
+    return X509_check_issued((X509 *)issuer, (X509 *)subject) == X509_V_OK;
+}
+
 // MARK: Generating
 
 static EVP_PKEY *generate_key(void) {

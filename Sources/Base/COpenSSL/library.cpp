@@ -221,6 +221,7 @@ CALL(int, X509_VERIFY_PARAM_set1_ip_asc, (X509_VERIFY_PARAM *a, const char *b), 
 CALL(int, X509_add_ext, (X509 *a, X509_EXTENSION *b, int c), (a, b, c))
 CALL(int, X509_check_host, (X509 *a, const char *b, size_t c, unsigned int d, char **e), (a, b, c, d, e))
 CALL(int, X509_check_ip_asc, (X509 *a, const char *b, unsigned int c), (a, b, c))
+CALL(int, X509_check_issued, (X509 *a, X509 *b), (a, b))
 CALL(int, X509_check_private_key, (const X509 *a, const EVP_PKEY *b), (a, b))
 CALL(int, X509_cmp_current_time, (const ASN1_TIME *a), (a))
 CALL(int, X509_digest, (const X509 *a, const EVP_MD *b, unsigned char *c, unsigned int *d), (a, b, c, d))

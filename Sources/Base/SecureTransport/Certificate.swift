@@ -55,6 +55,9 @@ package final class Certificate: @unchecked Sendable {
     /// Whether it is for this host name or address, possibly through a wildcard.
     package func covers(_ host: String) -> Bool { nacre_certificate_covers(pointer, host) == 1 }
 
+    /// Whether it names the other as its issuer. The signature is not checked.
+    package func isIssued(by other: Certificate) -> Bool { nacre_certificate_issued(other.pointer, pointer) == 1 }
+
     private func text(_ write: (UnsafeMutablePointer<CChar>, Int) -> Int32) -> String {
         var text = [CChar](repeating: 0, count: Self.maxTextBytes)
         return write(&text, Self.maxTextBytes) == 1 ? TLSContext.decodeCString(text) : ""

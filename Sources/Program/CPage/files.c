@@ -59,6 +59,9 @@ static const struct {
     {"dashboard/style.css", (const unsigned char[]){
         #embed "Web/dashboard/style.css" suffix(, 0)
     }},
+    {"screens/account.js", (const unsigned char[]){
+        #embed "Web/screens/account.js" suffix(, 0)
+    }},
     {"screens/backups.js", (const unsigned char[]){
         #embed "Web/screens/backups.js" suffix(, 0)
     }},
@@ -79,6 +82,9 @@ static const struct {
     }},
     {"screens/services.js", (const unsigned char[]){
         #embed "Web/screens/services.js" suffix(, 0)
+    }},
+    {"screens/space.js", (const unsigned char[]){
+        #embed "Web/screens/space.js" suffix(, 0)
     }},
     {"status.html", (const unsigned char[]){
         #embed "Web/status.html" suffix(, 0)

@@ -6,10 +6,12 @@ import Logging
 import MonitorCommands
 import MonitorModel
 import Reports
+import Tasks
 import Viewers
+import Wire
 
-/// The dashboard's connections to the cluster. Only the calls about jobs use the monitor's key, because most users may
-/// not write to the log.
+/// The dashboard's connections to the cluster. Only the calls about jobs and users' own accounts use the
+/// monitor's key, because most users may not send them.
 struct ClusterAccess: Sendable {
     private let viewers: ViewerPool
     private let state: @Sendable () async -> DashboardState?
@@ -48,6 +50,27 @@ struct ClusterAccess: Sendable {
 
     func report(_ update: JobUpdate) async throws(CommandError) {
         try await ownViewer().monitors.send(JobUpdate.words.joined(separator: " "), [:], input: update.json())
+    }
+
+    func tokens(of user: String) async -> [DashboardToken] {
+        await state()?.tokens(of: user, now: UInt64(clamping: time(nil))) ?? []
+    }
+
+    /// Sends a command about the user's own account, and logs who has asked for it. Returns when this host's monitor
+    /// has learned the change, because it checks the next request.
+    func changeAccount(
+        _ command: String, _ arguments: [String: String], input: Bytes = .empty, for call: Call,
+        until isDone: (DashboardState) -> Bool
+    ) async throws(CommandError) {
+        let monitors = try await ownViewer().monitors
+        try await monitors.send(command, arguments, input: input)
+        let entry = AuditEntry(
+            user: call.session.user, entity: call.session.key.name.text, address: call.request.peer,
+            command: "\(command) \(arguments["name"] ?? "")", outcome: "finished")
+        // The change is made, and the monitors have logged it under their own name.
+        try? await monitors.send(AuditEntry.words.joined(separator: " "), [:], input: entry.json())
+        let poller = Poller(every: .milliseconds(20), timeout: .seconds(5))
+        while await state().map(isDone) == false, await poller.next() {}
     }
 
     /// The names of the monitors that the leader hears, with or without a vote.

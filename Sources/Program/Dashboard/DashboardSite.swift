@@ -4,12 +4,14 @@ import Glibc
 import Logging
 import MonitorModel
 import PageFiles
+import Viewers
 
 /// Answers the requests of the dashboard: the files of the page, and the routes of the API.
 package struct DashboardSite: Sendable {
     let logins: Logins
     let cluster: ClusterAccess
     let jobs: JobRunner
+    let measurements = Measurements()
 
     /// `directory` and `state` are those of this host's monitor.
     package init(
@@ -39,6 +41,8 @@ package struct DashboardSite: Sendable {
             return WebResponse(error as? WebError ?? Self.webError(CommandError(error)))
         }
     }
+
+    package var hasQuorum: Bool { get async { (try? await cluster.monitors()) != nil } }
 
     /// Interrupts the running jobs, and closes the connections.
     package func stop() async {

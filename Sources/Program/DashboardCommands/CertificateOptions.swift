@@ -45,7 +45,8 @@ struct CertificateOptions: ParsableArguments {
         let text = try LocalFile.text(path, atMost: 1 << 20, what: "a certificate")
         let keyText = keyPath == path ? text : try LocalFile.text(keyPath, atMost: 1 << 20, what: "a private key")
         // The chain is not secret, so it must not contain the key of a combined file.
-        let chain = Self.blocks("CERTIFICATE", in: text), key = Self.blocks("PRIVATE KEY", in: keyText)
+        let certificates = CertificateChain(in: text), key = PEM.blocks("PRIVATE KEY", in: keyText).joined()
+        let chain = certificates.text
         guard let leaf = Certificate(pem: chain) else {
             throw CommandError(errno: EINVAL, "\(path) has no certificate: give a file in the format PEM")
         }
@@ -65,6 +66,11 @@ struct CertificateOptions: ParsableArguments {
         }
         guard Self.hasCommonKeyType(chain) else {
             throw CommandError(errno: EINVAL, "browsers refuse the type of key in \(path): use RSA, P-256 or P-384")
+        }
+        if certificates.lacksIssuer {
+            Notice.printMessage(
+                "\(path) lacks an issuer that this host trusts: append its intermediate certificates, unless all clients "
+                    + "have them")
         }
         return DashboardCertificate(chain: chain, privateKey: key, validity: validity)
     }
@@ -97,17 +103,6 @@ struct CertificateOptions: ParsableArguments {
         let leaf = chain.split(separator: "\n").dropFirst().prefix { !$0.hasPrefix("-") }.joined()
         let encoded = Base64.decode(String(leaf.filter { !$0.isWhitespace }))?.hexadecimal ?? ""
         return keyTypes.contains { encoded.contains($0) }
-    }
-
-    /// The blocks of a PEM text whose label ends with these words.
-    private static func blocks(_ label: String, in text: String) -> String {
-        var (blocks, isInside) = ("", false)
-        for line in text.split(whereSeparator: \.isNewline) {
-            if line.contains("-----BEGIN") { isInside = line.hasPrefix("-----BEGIN") && line.contains(label + "-----") }
-            if isInside { blocks += line + "\n" }
-            if line.hasPrefix("-----END") { isInside = false }
-        }
-        return blocks
     }
 
     /// The canonical form of an IP address; nil for other text.

@@ -54,7 +54,7 @@ struct DashboardAdministration {
         guard let settings = status.settings, let certificate = Certificate(pem: settings.certificate.chain) else {
             return report
         }
-        report.certificate = DashboardReport.CertificateSummary(certificate)
+        (report.certificate, report.trustedProxies) = (.init(certificate), settings.trustedProxies)
         let poller = Poller(every: .milliseconds(100), timeout: .seconds(waiting ? 15 : 0))
         report.servers = await hosts.concurrentMap(width: 16) { host in
             let endpoint = Endpoint(host: host, port: settings.port)

@@ -24,7 +24,7 @@ struct DashboardReport: ReadableReport {
 
         func text(isGenerated: Bool) -> String {
             guard answers else { return "\(url) (no answer)" }
-            if isGenerated, !inCertificate { return "\(url) (not in the certificate: run `nacre dashboard enable`)" }
+            if isGenerated, !inCertificate { return "\(url) (not in the certificate: run `nacre dashboard renew`)" }
             return loopbackOnly ? "\(url) (for other hosts, run `nacre dashboard enable --listen all`)" : url
         }
     }
@@ -46,6 +46,7 @@ struct DashboardReport: ReadableReport {
     let users: Int
     var servers: [Server] = []
     var certificate: CertificateSummary?
+    var trustedProxies: [String]?
 
     var answers: Bool { servers.contains(where: \.answers) }
 
@@ -58,6 +59,6 @@ struct DashboardReport: ReadableReport {
             expires:      \(certificate.expires)
             SHA-256:      \(certificate.fingerprint)
             users:        \(users > 0 ? "\(users)" : "none; add one with `nacre dashboard user set admin`")
-            """
+            """ + (trustedProxies.map { "\nproxies:      " + $0.joined(separator: ", ") } ?? "")
     }
 }

@@ -1,10 +1,9 @@
 import CommandSupport
+import DashboardServer
 import Glibc
 
 /// Reads a new password. It is never an argument, because others can see those in the list of processes.
 enum PasswordInput {
-    private static let lengths = 8...256
-
     /// Without a path, a terminal is asked twice, and any other standard input is read.
     static func read(from path: String?) throws(CommandError) -> String {
         guard path ?? "-" == "-", isatty(STDIN_FILENO) == 1 else {
@@ -20,14 +19,7 @@ enum PasswordInput {
     private static func ask(_ prompt: String) -> String { getpass(prompt).map { String(cString: $0) } ?? "" }
 
     private static func checked(_ password: String) throws(CommandError) -> String {
-        let characters = password.unicodeScalars
-        guard lengths.contains(characters.count),
-            characters.allSatisfy({ $0.properties.generalCategory != .control && $0 != "\u{fffd}" })
-        else {
-            throw CommandError(
-                errno: EINVAL,
-                "a password must be one line of \(lengths.lowerBound) to \(lengths.upperBound) printable characters")
-        }
+        if let refusal = PasswordHash.refusal(of: password) { throw CommandError(errno: EINVAL, refusal) }
         return password
     }
 }

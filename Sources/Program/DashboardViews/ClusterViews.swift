@@ -25,6 +25,7 @@ extension Overview {
         log.removeAll { !visibility.includes($0) }
         (pgmap.waiting, health.notes) = ([], nil)
         for code in health.checks.keys { health.checks[code]?.detail = [] }
+        health.diagnosis = health.diagnosis?.map { [checks = health.checks] in $0.reduced(to: visibility, checks) }
     }
 
     fileprivate func isInMaintenance(_ name: String) -> Bool { details?.noout?.contains(name) ?? false }
@@ -135,6 +136,26 @@ extension FileSystemOverview {
         for index in fileSystems.indices {
             for rank in fileSystems[index].ranks.indices { fileSystems[index].ranks[rank].waits = [] }
         }
+    }
+}
+
+extension HealthProblem {
+    /// Its sentences may name other pools. The summaries of checks have only numbers.
+    fileprivate func reduced(to visibility: Visibility, _ all: [String: HealthReport.Check]) -> HealthProblem {
+        let summary =
+            switch effect {
+            case .dataLost: "Data may be lost."
+            case .clientsStopped: "Some clients cannot work."
+            case .redundancyReduced: "The redundancy is reduced."
+            case .advice: "The cluster needs attention."
+            }
+        var problem = HealthProblem(
+            id: id, effect: effect, summary: summary,
+            cause: checks.compactMap { all[$0]?.summary.message }.joined(separator: "; "),
+            remedy: effect == .advice ? "" : "Tell an administrator.", since: since, checks: checks)
+        problem.images = images.filter { visibility.includes(image: Name($0)) }
+        problem.imageCount = problem.images.count
+        return problem
     }
 }
 

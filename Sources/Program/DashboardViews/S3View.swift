@@ -13,6 +13,8 @@ package struct S3View: Report, Sendable {
         /// The age of its oldest request to the cluster.
         let waitingSeconds: UInt64?
         let problems: [String]
+        /// Absent while it serves.
+        var downSince: String?
     }
 
     let gateways: Reading<[Gateway]>
@@ -26,11 +28,19 @@ package struct S3View: Report, Sendable {
         async let buckets = viewer.read("the buckets", inventory.buckets)
         gateways = await viewer.read("the S3 gateways") {
             let services: CephReport = try await viewer.monitors.report("service ls")
-            return try [DaemonReport](json: Bytes(services.json)).filter { $0.kind == "s3" }.map {
-                Gateway(
-                    name: $0.name, waitingSeconds: $0.wait?.seconds,
-                    problems: $0.failures + ($0.faults ?? []) + $0.jobs.compactMap(\.failure))
+            let down = try await GatewaysView(for: viewer).gateways.filter { $0.kind == "s3" && $0.state != "serves" }
+            let running = try [DaemonReport](json: Bytes(services.json)).filter { report in
+                report.kind == "s3" && !down.contains { $0.name == report.name }
             }
+            let missing = down.map {
+                Gateway(name: $0.name, waitingSeconds: nil, problems: ["it does not report"], downSince: $0.downSince)
+            }
+            return missing
+                + running.map {
+                    Gateway(
+                        name: $0.name, waitingSeconds: $0.wait?.seconds,
+                        problems: $0.failures + ($0.faults ?? []) + $0.jobs.compactMap(\.failure))
+                }
         }
         (self.users, self.buckets) = await (users, buckets)
     }

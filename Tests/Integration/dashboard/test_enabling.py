@@ -9,7 +9,6 @@ import pytest
 from harness.certificates import Authority
 from harness.dashboard import PASSWORD, Dashboard
 from harness.manual import Page, Shells
-from harness.packages import need_packages
 from harness.processes import wait_until
 
 pytestmark = pytest.mark.soak("dashboard")
@@ -86,7 +85,6 @@ def test_cluster_on_loopback_opens_to_a_desk(hosts):
 
 
 def test_dashboard_serves_on_every_host_and_without_a_quorum(hosts, workspace):
-    need_packages("jq")
     hosts.start()
     # Its monitor has no vote.
     hosts.add().join(hosts[0])
@@ -102,7 +100,8 @@ def test_dashboard_serves_on_every_host_and_without_a_quorum(hosts, workspace):
     assert {host.name for host in hosts} <= set(first.nacre.json("dashboard", "status")["certificate"]["names"])
 
     def script(host):
-        return Page("operate/dashboard.md", {"10.0.0.1": host.address, "vm1": host.name}).blocks("The API")[0]
+        values = {"10.0.0.1": host.address, "vm1": host.name, "deploy": host.name}
+        return Page("operate/dashboard.md", values).blocks("The API")[0]
 
     for host in hosts:
         shells[""]("\n".join(["set -e", *script(host)]))

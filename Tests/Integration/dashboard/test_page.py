@@ -6,7 +6,7 @@ import re
 import nbd
 import pytest
 from harness.browser import Browser, Tab
-from harness.dashboard import PASSWORD
+from harness.dashboard import PASSWORD, Client
 from harness.disks import MIB, random_bytes, wait_until_closed
 from harness.processes import wait_until
 from harness.s3 import S3Gateway
@@ -180,6 +180,95 @@ def test_pool_is_created_and_gets_a_quota(cluster, tab):
     tab.change("Set quota", value="3G")
     assert cluster.nacre.json("osd", "pool", "get-quota", "<i>")["quota_max_bytes"] == 3 << 30
     tab.shows("3 GiB\nquota")
+    tab.click("Set quota")
+    tab.fill(value=500)
+    tab.shows("Give a unit", within="dialog")
+    assert tab.evaluate("document.querySelector('dialog .primary').disabled")
+    tab.click("Cancel")
+    tab.change("Change copies", copies=3)
+    assert cluster.nacre.json("osd", "pool", "get", "<i>", "size")["size"] == 3
+
+
+def test_what_the_page_creates_it_renames_and_removes(cluster, tab):
+    cluster.nacre("config", "set", "global", "undo_period", "1h")
+    tab.change("Create pool", pool="old")
+    tab.click("old")
+    tab.change("Rename", name="new")
+    tab.shows("new", within="h1")
+    tab.change("Create image", image="new/a", size="1M")
+    tab.visit("image", name="new/a")
+    tab.change("Take snapshot", snapshot="s")
+    cluster.rbd("snap", "protect", "new/a@s")
+    tab.change("Unprotect")
+    tab.change("Rename", near="Roll back", name="t")
+    tab.change("Rename", destination="new/b")
+    tab.shows("new/b", within="h1")
+    assert [(each["name"], each["protected"]) for each in cluster.rbd.json("snap", "ls", "new/b")] == [("t", "false")]
+    tab.change("Back up", target="nas")
+    (backup,) = cluster.nacre.json("backup", "ls", "nas", "new/b")
+    tab.visit("target", name="nas", image="new/b")
+    tab.change("Remove", confirm=backup["name"])
+    tab.shows("No backups")
+    tab.visit("pool", name="new")
+    tab.change("Delete", confirm="new")
+    assert "new" not in cluster.nacre.json("osd", "pool", "ls")
+    tab.change("Bring back", near="new")
+    assert cluster.rbd.json("ls", "new") == ["b"]
+    cluster.nacre("config", "rm", "global", "undo_period")
+
+
+def test_pool_shows_what_fills_it(cluster, tab, workspace):
+    cluster.create_pool("busy")
+    for name, mebibytes in ("big", 8), ("trashed", 2), ("removed", 3):
+        cluster.create_image(f"busy/{name}", "16M")
+        write(cluster, f"busy/{name}", random_bytes(mebibytes * MIB, name))
+    cluster.rbd("snap", "create", "busy/big@before")
+    write(cluster, "busy/big", random_bytes(MIB))
+    cluster.rbd("trash", "mv", "busy/trashed")
+    cluster.nacre("config", "set", "global", "undo_period", "1h")
+    cluster.rbd("rm", "busy/removed")
+    cluster.nacre("config", "rm", "global", "undo_period")
+    tab.visit("pool", name="busy")
+    tab.shows("9 MiB\nin images", "2 MiB\nin the trash", "3 MiB\nkept for undo", within=section("What fills it"))
+    tab.screenshot(workspace / "pool.png")
+    tab.change("Bring back")
+    tab.click("Measure again")
+    tab.shows("12 MiB\nin images", "0 B\nkept for undo")
+
+    disk = nbd.NBD()
+    disk.connect_uri(cluster.uri("busy/big"))
+    tab.visit("image", name="busy/big")
+    tab.shows("9 MiB\nused", "16 MiB\t8 MiB\t1 MiB")
+    wait_until("the image has a graph with a scale", lambda: disk.pread(4096, 0) and "/s" in tab.text(".scale"))
+    tab.screenshot(workspace / "image.png")
+    disk.shutdown()
+
+
+def test_times_name_their_zone(cluster, tab):
+    tab.call("Emulation.setTimezoneOverride", timezoneId="America/New_York")
+    tab.call("Page.reload")
+    cluster.nacre("health", "mute", "OSD_DOWN", "1h", "--sticky")
+    shown = wait_until("the mute is shown", lambda: re.search("muted until (.*)", tab.text()))[1]
+    cluster.nacre("health", "unmute", "OSD_DOWN")
+    assert re.search(r", 20\d\d, .* E[SD]T", shown)
+
+
+def test_user_changes_the_password_and_creates_a_token(dashboard, cluster, visitor):
+    dashboard.add_user("paula", mon="allow r")
+    visitor.log_in("paula")
+    visitor.click("paula")
+    visitor.fill(password=PASSWORD, new_password="another one", repeated="another one")
+    visitor.click("Change password")
+    visitor.shows("The password is changed")
+    dashboard.login("paula", "another one")
+    visitor.fill(name="ansible")
+    visitor.type_into("[aria-label='Create token'] [name=password]", "another one")
+    visitor.click("Create token")
+    script = Client(dashboard, wait_until("the token is shown", lambda: visitor.text("dd code")))
+    assert script.session_status() == 200
+    visitor.click("Revoke")
+    visitor.shows("No tokens")
+    assert script.session_status() == 401
 
 
 def test_buttons_change_disks_mutes_and_hosts(cluster, tab):
@@ -335,7 +424,7 @@ def test_screens_fit_a_phone_in_the_dark(cluster, tab, workspace):
         "target": "nas",
     }
     tab.emulate(360, 1600, "dark")
-    for screen in "", "images", "schedules", "backups", "mirror", "s3", "files", "jobs", "log", *names:
+    for screen in "", "images", "schedules", "backups", "mirror", "s3", "files", "jobs", "log", "account", *names:
         tab.visit(screen, name=names.get(screen, ""))
         wait_until("all parts are loaded", lambda: "Loading" not in tab.text())
         assert not re.search(r"undefined|NaN|\[object", tab.text())
@@ -347,7 +436,7 @@ def test_screens_fit_a_phone_in_the_dark(cluster, tab, workspace):
 
 
 def test_young_cluster_has_graphs(tab):
-    tab.wait("a graph has a line", "document.querySelector('path')?.getAttribute('d').includes('L')")
+    tab.wait("a graph has a line", "document.querySelector('path.first')?.getAttribute('d').includes('L')")
 
 
 def test_reader_gets_no_buttons_and_leaves_with_the_key(dashboard, cluster, visitor):
@@ -361,7 +450,8 @@ def test_reader_gets_no_buttons_and_leaves_with_the_key(dashboard, cluster, visi
     visitor.shows("7 MiB")
     cluster.rbd("resize", "--size", "9M", "vms/seen")
     visitor.shows("9 MiB")
-    assert visitor.text("main button") == ""
+    buttons = visitor.evaluate("[...document.querySelectorAll('main button')].map(each => each.innerText)")
+    assert set(buttons) <= {"Hour", "Day", "Measure again"}
     cluster.nacre("auth", "rm", "client.rita")
     visitor.shows("Log in")
     assert "vms" not in visitor.text()

@@ -10,7 +10,10 @@ from harness.processes import wait_until
 
 PUBLIC = {"openapi.json", "session_create"}
 FOR_ALL_USERS = {"session", "rights", "jobs", "overview", "history", "host", "osd", "log", "mirror", "files"}
-ABOUT_A_POOL = {"pool", "images", "image", "schedules"}
+FOR_ALL_USERS |= {"gateways", "pools_deleted", "tokens", "token_create", "token_remove"}
+ABOUT_A_POOL = {"pool", "pool_space", "images", "image", "schedules"}
+# Their answers name no pool.
+ABOUT_AN_IMAGE = {"image_space", "image_history"}
 # The job of another user is not found.
 ABOUT_A_JOB = {"job", "job_cancel"}
 
@@ -59,7 +62,7 @@ def check_without_login(dashboard, routes):
 def check_reader(dashboard, routes):
     reader = dashboard.add_user("reader", mon="allow r", osd="allow r class-read")
     responses = complete(lambda: routes.send(reader, PRIVATE))
-    check_statuses(responses, FOR_ALL_USERS | ABOUT_A_POOL | {"s3"})
+    check_statuses(responses, FOR_ALL_USERS | ABOUT_A_POOL | ABOUT_AN_IMAGE | {"s3"})
     for name in *ABOUT_A_POOL, "overview", "log", "mirror", "s3":
         assert PRIVATE.encode() in responses[name].body, name
     check_hidden(responses, routes.content.key["secret_key"])
@@ -74,7 +77,7 @@ def check_user_of_another_pool(tenant, routes):
 
     own = complete(lambda: routes.send(tenant, "rbd", only=lambda operation: operation.method == "GET"))
     check_hidden(own, PRIVATE)
-    assert {own[name].status for name in ABOUT_A_POOL} == {200}
+    assert {own[name].status for name in ABOUT_A_POOL | ABOUT_AN_IMAGE} == {200}
     assert b"rbd-disk" in own["log"].body
     paths = ("/api/images", "/api/schedules", "/api/image?name=rbd/rbd-clone", f"/api/log?filter={PRIVATE}")
     check_hidden(complete(lambda: {path: tenant.request("GET", path) for path in paths}), PRIVATE)

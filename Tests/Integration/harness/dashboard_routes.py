@@ -3,6 +3,8 @@
 import urllib.parse
 from typing import NamedTuple
 
+from .dashboard import PASSWORD
+
 TARGET = "vault"
 # Every name that the users of the pool `rbd` must not see contains this word.
 PRIVATE = "payroll"
@@ -74,17 +76,22 @@ class Content:
         common = {
             "pool": pool, "image": image, "snapshot": snapshot, "destination": f"{pool}/new", "size": "8M",
             "target": TARGET, "interval": "1d", "keep": "3", "host": self.host, "code": "BACKUP_IDLE", "confirm": name,
+            "backup": "b", "copies": 2,
         }  # fmt: skip
         by_prefix = {
             "host": {"name": self.host, "confirm": self.host},
             "image": {"name": image},
             "job": {"id": self.job},
             "osd": {"id": 0},
-            "pool": {"name": pool, "limit": "max_bytes", "value": "1G"},
+            "password": {"password": "not the password", "new_password": PASSWORD},
+            "pool": {"name": pool, "limit": "max_bytes", "value": "1G", "id": "pool-99"},
             "s3": {"user": PRIVATE, "access_key": self.key["access_key"], "confirm": PRIVATE},
             "schedule_trash": {"confirm": pool},
             "schedule_": {"image": name},
             "snapshot_remove": {"confirm": snapshot},
+            "snapshot_rename": {"name": "new"},
+            "token": {"name": "script", "password": PASSWORD},
+            "undo": {"id": "0"},
             "trash": {"id": trashed, "confirm": trashed},
         }
         return common | next((each for prefix, each in by_prefix.items() if operation.id.startswith(prefix)), {})

@@ -18,6 +18,8 @@ int nacre_certificate_subject(const nacre_certificate *, char *text, size_t room
 int nacre_certificate_names(const nacre_certificate *, char *text, size_t room);
 /// Returns 1 if the certificate is for this host name or address.
 int nacre_certificate_covers(const nacre_certificate *, const char *host);
+/// Returns 1 if the second certificate names the first as its issuer. The signature is not checked.
+int nacre_certificate_issued(const nacre_certificate *issuer, const nacre_certificate *subject);
 
 /// Writes a new self-signed server certificate and its P-256 key as PEM. `names` has the form `DNS:a,IP:10.0.0.1`.
 int nacre_certificate_generate(const char *subject, const char *names, int days, char *pem, char *key_pem, size_t room);

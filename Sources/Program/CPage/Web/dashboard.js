@@ -4,12 +4,13 @@ import {make, update} from './common/dom.js';
 import {joined} from './common/format.js';
 import {clusterName, clusterState} from './common/health.js';
 import {reset, start} from './common/state.js';
-import {button, note, quiet, tools} from './common/widgets.js';
+import {button, note, tools} from './common/widgets.js';
 import {SHARED_PATHS, readOverview, readSession} from './dashboard/api.js';
 import {closeDialog, drawDialog, outcome} from './dashboard/changes.js';
 import {jobNotices, jobsScreen} from './dashboard/jobs.js';
 import {logOut, loginScreen} from './dashboard/login.js';
 import {address, parseAddress} from './dashboard/navigation.js';
+import {accountScreen} from './screens/account.js';
 import {backupsScreen, targetScreen} from './screens/backups.js';
 import {hostScreen, osdScreen} from './screens/hosts.js';
 import {imageScreen, imagesScreen} from './screens/images.js';
@@ -32,6 +33,7 @@ const SCREENS = [
   {id: 'files', draw: filesScreen, label: 'File systems', isOptional: true},
   {id: 'jobs', draw: jobsScreen, label: 'Jobs'},
   {id: 'log', draw: logScreen, label: 'Log'},
+  {id: 'account', draw: accountScreen},
   {id: 'host', draw: hostScreen},
   {id: 'osd', draw: osdScreen},
   {id: 'pool', draw: poolScreen},
@@ -49,7 +51,7 @@ function topBar(current, overview, user) {
     make('a.brand', {href: address(''), title: words}, make(`i.dot.${tone}`), 'Nacre'),
     make('nav', SCREENS.map(({id, label, isOptional}) => label && (!isOptional || sections.includes(id))
       && make('a', {href: address(id), 'aria-current': id === current && 'page'}, label))),
-    tools(quiet(user), button('Log out', logOut, {class: 'plain'})));
+    tools(make('a.quiet', {href: address('account'), title: 'Password and API tokens'}, user), button('Log out', logOut, {class: 'plain'})));
 }
 
 function page() {

@@ -3,7 +3,7 @@
 import {make, update} from './common/dom.js';
 import {DAY, age, count, joined, size} from './common/format.js';
 import {graphs} from './common/graphs.js';
-import {checks, clusterName, clusterState, recovery, summary} from './common/health.js';
+import {clusterName, clusterState, diagnosis, recovery, summary} from './common/health.js';
 import {hostCards, logLines, poolTable, slowest} from './common/inventory.js';
 import {chosen, read, start} from './common/state.js';
 import {column, filterField, more, note, section, table} from './common/widgets.js';
@@ -43,7 +43,7 @@ function screen(overview, state) {
   document.title = joined(clusterName(overview), state.words, 'Nacre');
   return [
     summary(overview, state),
-    checks(overview),
+    diagnosis(overview, () => null, noLink),
     recovery(overview),
     section('The last day', graphs({time, seconds: DAY, step: 300, samples: details.history})),
     section('Pools', poolTable(details.pools, noLink)),

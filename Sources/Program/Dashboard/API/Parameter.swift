@@ -81,6 +81,7 @@ extension Parameter {
     static let place = Parameter("pool", "Pool", .text(.place))
     static let snapshot = Parameter("snapshot", "Snapshot", .text(.name))
     static let trashID = Parameter("id", "Image ID", .text(.name))
+    static let undoID = Parameter("id", "Entry", .text(.line))
     static let target = Parameter("target", "Target", .text(.target))
     static let host = Parameter("host", "Host", .text(.host))
     static let osd = Parameter("id", "OSD", .integer(0...Int(Int32.max)))

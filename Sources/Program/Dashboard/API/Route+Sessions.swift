@@ -2,10 +2,11 @@ import DashboardServer
 import Reports
 
 extension Route {
-    private struct SessionReport: Report {
+    struct SessionReport: Report {
         let user: String
         let entity: String
-        let expiresIn: Int
+        /// Absent for an API token that does not expire.
+        let expiresIn: Int?
         /// Only in the answer to a login.
         let token: String?
 
@@ -34,6 +35,9 @@ extension Route {
         Route(
             method: "DELETE", path: "/api/session", summary: "Log out", reply: LogoutReport.self, idSuffix: "_remove",
             handler: .loggedIn { call in
+                guard !call.session.isOfToken else {
+                    throw WebError(409, "an API token has no session: remove the token")
+                }
                 await call.site.logins.logOut(call.session)
                 return WebResponse(
                     body: LogoutReport(user: call.session.user).json(),

@@ -1,6 +1,7 @@
 import CommandSupport
 import DashboardViews
 import MonitorCommands
+import MonitorModel
 import RBD
 import Viewers
 import Wire
@@ -24,6 +25,18 @@ extension Route {
         .get("/api/pool", "Show a pool and its trash", [.pool.named("name")]) {
             try await PoolView(Name($0.arguments.required("name")), for: $0.viewer())
         },
+        .get("/api/pool/space", "Show what fills a pool", [.pool.named("name"), .measure]) {
+            call -> Measured<PoolSpace> in
+            let (name, viewer) = (Name(call.arguments.required("name")), try await call.viewer())
+            try await PoolSpace.requireVisible(name, for: viewer)
+            return try await call.measured("pool \(name)") { try await PoolSpace(name, for: viewer) }
+        },
+        .get("/api/pools/deleted", "List the deleted pools that can be brought back") {
+            try await DeletedPools(for: $0.viewer())
+        },
+        .get("/api/gateways", "List the gateways, also those that are down") {
+            try await GatewaysView(for: $0.viewer())
+        },
         .get("/api/s3", "Show the gateways, users and buckets of S3") { try await S3View(for: $0.viewer()) },
         .get("/api/files", "Show the file systems") { try await FileSystemOverview(for: $0.viewer()) },
         .get("/api/log", "Show the cluster's log", [.channel, .level, .filter, .limit(upTo: LogView.lineLimit)]) {
@@ -46,6 +59,17 @@ extension Route {
         .get("/api/image", "Show an image", [.image.named("name")]) {
             try await ImageView(ImageSpec(parsing: $0.arguments.required("name")), for: $0.viewer())
         },
+        .get("/api/image/space", "Show the space of an image and its snapshots", [.image.named("name"), .measure]) {
+            call -> Measured<ImageSpace> in
+            let meter = try await ImageSpace.Meter(
+                ImageSpec(parsing: call.arguments.required("name")), for: call.viewer())
+            return try await call.measured(meter.subject, meter.measure)
+        },
+        .get("/api/image/history", "Show the load of an image over time", [.image.named("name"), .shortRange]) { call in
+            try await ImageLoadHistory.Series(
+                of: ImageSpec(parsing: call.arguments.required("name")), forDay: call.arguments["range"] == "day",
+                for: call.viewer())
+        },
         .get("/api/schedules", "Show schedules and backup targets", [.pool.optional]) {
             try await SchedulesView(pool: $0.arguments.optionalName("pool"), for: $0.viewer())
         },
@@ -62,6 +86,10 @@ extension Route {
 
 extension Parameter {
     fileprivate static let range = choice("range", "Range", UsageHistory.Range.allCases.map(\.rawValue))
+    fileprivate static let shortRange = choice("range", "Range", ["hour", "day"])
+    fileprivate static let measure = Parameter(
+        "measure", "Measure", .choice(["rarely", "now"]), help: "Default: rarely, which gives an earlier result."
+    ).optional
     fileprivate static let channel = choice("channel", "Channel", ["all", "cluster", "audit"])
     fileprivate static let level = choice("level", "Lowest level", ["info", "warn", "error"])
     fileprivate static let sort = choice("sort", "Order", ImageOrder.allCases.reversed().map { "\($0)" })
@@ -75,6 +103,15 @@ extension Parameter {
 
     private static func choice(_ name: String, _ title: String, _ words: [String]) -> Parameter {
         Parameter(name, title, .choice(words), help: "Default: \(words[0]).").optional
+    }
+}
+
+extension Call {
+    fileprivate func measured<Value>(_ subject: String, _ measure: @escaping @Sendable () async throws -> Value)
+        async throws
+        -> Measured<Value>
+    {
+        try await site.measurements.result(of: subject, for: session.key, isDue: arguments["measure"] == "now", measure)
     }
 }
 

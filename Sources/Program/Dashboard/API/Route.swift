@@ -22,7 +22,7 @@ struct Route: Sendable {
     let handler: Handler
 
     static let prefix = "/api/"
-    static let all = [openAPI] + sessions + views + jobs + changes
+    static let all = [openAPI] + sessions + account + views + jobs + changes
 
     /// The operation's name in the description: `image_create` for `/api/image/create`.
     var id: String { String(path.dropFirst(Self.prefix.count)).replacing("/", with: "_") + idSuffix }

@@ -1,6 +1,7 @@
 import ClusterMap
 import CommandSupport
 import Glibc
+import Reports
 import Wire
 
 extension Change {
@@ -20,6 +21,25 @@ extension Change {
                 .pool, Parameter("limit", "Limit", .choice(["max_bytes", "max_objects"])),
                 Parameter("value", "Value", .text(.amount), help: "Bytes take a unit. 0 removes the limit."),
             ], needs: .command("osd pool set-quota"), isPlanned: true),
+        Change(
+            "pool/copies", "Change a pool's copies", "The cluster adds or removes copies in the background.",
+            command: "osd pool set {pool} size {copies}",
+            [.pool, Parameter("copies", "Copies", .integer(2...Int(MapLimits.poolSize)))],
+            needs: .command("osd pool set"), isPlanned: true),
+        Change(
+            "pool/rename", "Rename a pool", "Keys and clients that name the pool must be changed too.",
+            command: "osd pool rename {pool} {name}", [.pool, Parameter("name", "New name", .text(.pool))],
+            needs: .command("osd pool rename"), isPlanned: true),
+        Change(
+            "pool/delete", "Delete a pool", "All its images and objects go with it.",
+            command: "osd pool delete {pool} {pool} --yes-i-really-really-mean-it", [.pool],
+            needs: .command("osd pool delete"), confirming: .pool),
+        Change(
+            "pool/restore", "Bring a deleted pool back", "It returns with its images.", command: "undo restore {id}",
+            [.undoID], needs: .command(UndoRequest.restorePool), isPlanned: true),
+        Change(
+            "pool/forget", "Free a deleted pool", "It cannot be brought back any more.", command: "undo forget {id}",
+            [.undoID], needs: .command(UndoRequest.forgetPool), confirming: .undoID),
     ]
 
     static let hosts = [

@@ -15,6 +15,10 @@ extension Change {
             command: "rbd resize {image} --size={size}", [.image, Parameter("size", "New size", .text(.size))],
             needs: .write(.image)),
         Change(
+            "image/rename", "Rename an image", "Its clients continue, and need the new name when they connect again.",
+            command: "rbd rename {image} {destination}", [.image, Parameter("destination", "New name", .text(.image))],
+            needs: .write(.image)),
+        Change(
             "image/flatten", "Flatten a clone", "It gets all its data, and needs its parent no longer.",
             command: "rbd flatten {image}", [.image], needs: .write(.image), warnings: warningsOfCopying),
         Change(
@@ -37,6 +41,12 @@ extension Change {
         Change(
             "trash/remove", "Remove an image from the trash", "Its scheduled snapshots go with it.",
             command: "rbd trash rm {pool}/{id}", [.place, .trashID], needs: .write(.place), confirming: .trashID),
+        Change(
+            "undo/restore", "Bring back what was removed", "This can be undone too.", command: "undo restore {id}",
+            [.place, .undoID], needs: .write(.place), isPlanned: true),
+        Change(
+            "undo/forget", "Free what is kept for undo", "It cannot be brought back any more.",
+            command: "undo forget {id}", [.place, .undoID], needs: .write(.place), confirming: .undoID),
     ]
 
     private static let clone = Parameter("destination", "New image", .text(.image))
@@ -49,6 +59,13 @@ extension Change {
             "snapshot/clone", "Clone a snapshot", "The new image shares the snapshot's data until it is written.",
             command: "rbd clone {image}@{snapshot} {destination}", [.image, .snapshot, clone],
             needs: .read(.image), .write(clone)),
+        Change(
+            "snapshot/rename", "Rename a snapshot", "Its clones stay as they are.",
+            command: "rbd snap rename {image}@{snapshot} {image}@{name}",
+            [.image, .snapshot, Parameter("name", "New name", .text(.name))], needs: .write(.image)),
+        Change(
+            "snapshot/unprotect", "Unprotect a snapshot", "It can be removed afterwards.",
+            command: "rbd snap unprotect {image}@{snapshot}", [.image, .snapshot], needs: .write(.image)),
         Change(
             "snapshot/rollback", "Roll back to a snapshot", "The image gets the content that it had then.",
             command: "rbd snap rollback {image}@{snapshot}", [.image, .snapshot], needs: .write(.image),
@@ -63,6 +80,11 @@ extension Change {
     ]
 
     private static let openTarget = Right.command(BackupTargetRecord.fetchCommand, [.read, .execute])
+    private static let backup = Parameter("backup", "Backup", .text(.name))
+    private static let imageID = Parameter(
+        "image_id", "Image ID", .text(.name), help: "If several images had this name."
+    )
+    .optional
     private static let restored = Parameter("destination", "New image", .text(.image), help: "Default: its old name.")
 
     static let backups = [
@@ -74,9 +96,13 @@ extension Change {
             command: "backup restore {target} {image} --at={backup} --image-id={image_id} --as={destination}",
             [
                 .image, .target, Parameter("backup", "Backup", .text(.name), help: "Default: the newest.").optional,
-                Parameter("image_id", "Image ID", .text(.name), help: "If several images had this name.").optional,
-                restored.optional,
+                imageID, restored.optional,
             ], needs: .read(.image), .write(restored, or: .image), openTarget, warnings: warningsOfCopying),
+        Change(
+            "backup/remove", "Remove a backup", "The image's other backups stay complete.",
+            command: "backup rm {target} {image} --at={backup} --image-id={image_id}",
+            [.image, .target, backup, imageID],
+            needs: .read(.image), openTarget, confirming: backup),
     ]
 
     private static func warningsOfCopying(_ call: Call) async throws -> [String] {

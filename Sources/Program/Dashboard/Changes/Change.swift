@@ -1,6 +1,7 @@
 import Authentication
 import DashboardServer
 import RBD
+import Reports
 import Wire
 
 /// A change that the API offers: a command, with the parameters that a user may fill in.
@@ -91,11 +92,7 @@ package struct Change: Sendable {
 
     /// The command, as it is typed in a shell.
     package func commandLine(_ arguments: Arguments) -> String {
-        (["nacre"] + typedWords(arguments)).map { word in
-            let isPlain = word.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_./@:,=+".contains($0)) }
-            let parts = word.split(atByte: "'", omittingEmptySubsequences: false)
-            return isPlain ? word : "'" + parts.joined(separator: #"'\''"#) + "'"
-        }.joined(separator: " ")
+        (["nacre"] + typedWords(arguments)).map(Text.shellWord).joined(separator: " ")
     }
 
     // MARK: Guards

@@ -12,7 +12,7 @@ package struct WebRequest: Sendable {
     package let headers: HTTPHeaders
     package let body: Bytes
     /// The client's IP address.
-    package let peer: String
+    package internal(set) var peer: String
 
     package init(
         method: String, target: String, headers: HTTPHeaders = [:], body: Bytes = .empty, peer: String = "127.0.0.1"

@@ -9,18 +9,32 @@ package actor Logins {
     private static let maxWaiting = 16
 
     private let accounts: @Sendable (_ name: String) async -> Account?
+    private let tokens: @Sendable (TokenSecret) async -> Session?
     private let logger: Logger?
     private var sessions = LoginSessions()
     private var throttle = LoginThrottle()
     /// Passwords are checked one at a time. That bounds their cost, and parallel attempts cannot outrun the throttle.
     private var queue: [Task<Result<Account, WebError>, Never>] = []
 
-    /// `accounts` is asked for every request, so that changes apply at once.
-    package init(logger: Logger? = nil, accounts: @escaping @Sendable (_ name: String) async -> Account?) {
-        (self.accounts, self.logger) = (accounts, logger)
+    /// `accounts` or `tokens` is asked for every request, so that changes apply at once.
+    package init(
+        logger: Logger? = nil, accounts: @escaping @Sendable (_ name: String) async -> Account?,
+        tokens: @escaping @Sendable (TokenSecret) async -> Session? = { _ in nil }
+    ) {
+        (self.accounts, self.tokens, self.logger) = (accounts, tokens, logger)
     }
 
     package func logIn(name: String, password: String, for request: WebRequest) async throws(WebError) -> Session {
+        open(name, try await check(name: name, password: password, for: request))
+    }
+
+    /// For a user whose password has been checked.
+    package func open(_ name: String, _ account: Account) -> Session {
+        sessions.open(Bytes.unguessable(32).hexadecimal, user: name, account: account, at: .now)
+    }
+
+    /// Throws 401 for a wrong password, which counts as a failed login.
+    package func check(name: String, password: String, for request: WebRequest) async throws(WebError) -> Account {
         let attempt = LoginThrottle.Attempt(name: name, peer: request.peer)
         if let error = throttling(of: attempt) { throw error }
         guard queue.count < Self.maxWaiting else { throw Self.tooMany("logins at once", wait: .seconds(5)) }
@@ -30,12 +44,17 @@ package actor Logins {
             return await verify(password, of: attempt)
         }
         queue.append(check)
-        let account = try await check.value.get()
-        return sessions.open(Bytes.unguessable(32).hexadecimal, user: name, account: account, at: .now)
+        return try await check.value.get()
     }
 
     package func session(of request: WebRequest) async throws(WebError) -> Session {
         guard let token = try request.sessionToken() else { throw Self.unauthorized("you are not logged in") }
+        if let secret = TokenSecret(token) {
+            guard let session = await tokens(secret) else {
+                throw Self.unauthorized("the token has expired, or it or its key was removed: create another one")
+            }
+            return session
+        }
         let account: Account? = if let user = sessions.user(of: token) { await accounts(user) } else { nil }
         guard let session = sessions.use(token, account: account, at: .now) else {
             throw Self.unauthorized("the session has ended: log in again")

@@ -12,7 +12,17 @@ package struct PasswordHash: Sendable {
     /// Matches no password, and takes as long as the others.
     static let decoy = PasswordHash()
 
+    private static let lengths = 8...256
+
     private init() {}
+
+    /// Why a text cannot be a password; nil if it can.
+    package static func refusal(of password: String) -> String? {
+        let characters = password.unicodeScalars
+        let isPrintable = characters.allSatisfy { $0.properties.generalCategory != .control && $0 != "\u{fffd}" }
+        guard !isPrintable || !lengths.contains(characters.count) else { return nil }
+        return "a password must be one line of \(lengths.lowerBound) to \(lengths.upperBound) printable characters"
+    }
 
     /// Nil if there is too little memory.
     package init?(of password: String) {

@@ -4,7 +4,7 @@ import NIOHTTP1
 
 /// What the monitors keep for a user.
 package struct Account: Sendable {
-    let passwordHash: String
+    package let passwordHash: String
     let key: Keyring.Entry
 
     package init(passwordHash: String, key: Keyring.Entry) { (self.passwordHash, self.key) = (passwordHash, key) }
@@ -21,15 +21,19 @@ package struct Session: Sendable {
     /// With its current capabilities.
     package let key: Keyring.Entry
     package let token: String
-    package let secondsLeft: Int
+    /// Nil for an API token that does not expire.
+    package let secondsLeft: Int?
 
-    package init(user: String, key: Keyring.Entry, token: String, secondsLeft: Int) {
+    /// True for a script with an API token, which has not logged in.
+    package var isOfToken: Bool { TokenSecret(token) != nil }
+
+    package init(user: String, key: Keyring.Entry, token: String, secondsLeft: Int?) {
         (self.user, self.key, self.token, self.secondsLeft) = (user, key, token, secondsLeft)
     }
 
     /// The header that gives the token to a browser.
     package func cookie(for request: WebRequest) -> (name: String, value: String) {
-        request.settingCookie(to: token, seconds: secondsLeft)
+        request.settingCookie(to: token, seconds: secondsLeft ?? 0)
     }
 
     /// The header that makes a browser forget its token.

@@ -5,7 +5,10 @@ export const DAY = 86400;
 const SIZE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
 const TIME_UNITS = Object.entries({year: 365 * DAY, month: 30 * DAY, day: DAY, hour: 3600, minute: 60});
 const numbers = new Intl.NumberFormat('en');
-const dates = new Intl.DateTimeFormat([], {dateStyle: 'medium', timeStyle: 'short'});
+/** @type {Intl.DateTimeFormatOptions} */
+const TIME = {hour: 'numeric', minute: '2-digit', timeZoneName: 'short'};
+const times = new Intl.DateTimeFormat([], TIME);
+const dates = new Intl.DateTimeFormat([], {year: 'numeric', month: 'short', day: 'numeric', ...TIME});
 
 export const count = number => numbers.format(Math.round(number));
 export const plural = (number, word) => `${count(number)} ${word}${number === 1 ? '' : 's'}`;
@@ -33,6 +36,9 @@ export function duration(seconds) {
 
 /** @param {number | string} time Seconds since 1970, or ISO 8601. */
 export const date = time => dates.format(typeof time === 'number' ? 1000 * time : Date.parse(time));
+
+/** The start of an axis. The day is left out if the axis is short. */
+export const clock = (time, length) => (length > DAY / 2 ? dates : times).format(1000 * time);
 
 /** Both are seconds since 1970. */
 export const age = (time, now) => `${duration(Math.max(0, now - time))} ago`;

@@ -1,23 +1,36 @@
-// The top of the first screen: the cluster's state, its health checks, and recovery.
+// The top of the first screen: the cluster's state, its diagnosis, and recovery.
 
 import {make} from './dom.js';
-import {DAY, count, duration, joined, plural, size} from './format.js';
+import {DAY, count, date, duration, joined, plural, size} from './format.js';
 import {overhead} from './inventory.js';
 import {chosen, choose} from './state.js';
 import {bar, button, fact, lines, message, quiet} from './widgets.js';
 
 const SHOWN_DETAILS = 3;
+const SHOWN_IMAGES = 8;
+const OUTAGES = {
+  data_lost: {words: 'Data may be lost', tone: 'bad'},
+  clients_stopped: {words: 'Clients are stopped', tone: 'bad'},
+};
 const STATES = {
   HEALTH_OK: {words: 'All is well', tone: 'good'},
   HEALTH_WARN: {words: 'Needs attention', tone: 'warn'},
   HEALTH_ERR: {words: 'Data is at risk', tone: 'bad'},
 };
 
+const isOutage = effect => effect in OUTAGES;
+
+/** The images that an outage hits. */
+export const stoppedImages = overview =>
+  overview?.health.diagnosis?.flatMap(problem => isOutage(problem.effect) ? problem.images : []) ?? [];
+
 export const clusterName = overview => overview.details.name || `cluster ${overview.fsid.slice(0, 8)}`;
 
 /** An old overview says nothing about the present. */
 export function clusterState(reading) {
-  return reading.value && !reading.unknown ? STATES[reading.value.health.status] : {words: 'State unknown', tone: ''};
+  if (!reading.value || reading.unknown) return {words: 'State unknown', tone: ''};
+  const {status, diagnosis} = reading.value.health;
+  return OUTAGES[diagnosis?.[0]?.effect] ?? STATES[status];
 }
 
 export function summary(overview, state) {
@@ -56,20 +69,50 @@ function explanation(overview, code, check) {
   return check.detail.map(detail => detail.message);
 }
 
-/** @param {(code: string) => import('./dom.js').Content} control */
-export function checks(overview, control = () => null) {
-  const rank = ([code, check]) => (check.severity === 'HEALTH_ERR' ? 0 : 2) + Number(code.startsWith('PG_'));
-  const active = Object.entries(overview.health.checks).filter(([, check]) => !check.muted);
-  return make('div', active.sort((a, b) => rank(a) - rank(b) || a[0].localeCompare(b[0])).map(([code, check]) => {
-    const details = explanation(overview, code, check);
-    const shown = chosen(code, SHOWN_DETAILS);
-    return make(`div.check.${STATES[check.severity].tone}`, {'data-key': code},
-      make('div.heading', make('b', check.summary.message), make('div.tools', quiet(code), control(code))),
-      make('div.quiet', lines(details.slice(0, shown))),
-      details.length > shown
-        && button(`and ${count(details.length - shown)} more`, () => choose(code, Infinity), {class: 'plain'}),
-      check.advice && make('div', 'Advice: ', message(check.advice)));
+/**
+ * The problems, the worst first. Each hides the checks that it explains until it is opened.
+ * @param {(code: string) => import('./dom.js').Content} control
+ * @param {import('./inventory.js').Link} link
+ */
+export function diagnosis(overview, control, link) {
+  const {checks, diagnosis: problems} = overview.health;
+  const cards = codes => codes.map(code => checkCard(overview, code, control));
+  // Monitors of earlier releases have no diagnosis.
+  if (!problems) return make('div', cards(Object.keys(checks).filter(code => !checks[code].muted)));
+  return make('div', problems.map(problem => {
+    const {id, effect, summary, cause, remedy, since, images, image_count: total} = problem;
+    const isOpen = chosen(`problem ${id}`, false);
+    const shown = images.slice(0, isOpen ? Infinity : SHOWN_IMAGES);
+    return make(`div.check.problem.${tone(overview, problem)}${isOutage(effect) ? '.outage' : ''}`, {'data-key': id},
+      make('div.heading', make('b', summary), make('div.tools',
+        since && quiet(`since ${date(since)}`),
+        problem.checks.length === 1 && !isOpen && control(problem.checks[0]),
+        button(isOpen ? 'Hide checks' : problem.checks.join(', '), () => choose(`problem ${id}`, !isOpen),
+          {class: 'plain codes', 'aria-expanded': String(isOpen)}))),
+      make('div', message(cause)),
+      make('div', message(remedy)),
+      images.length > 0 && make('div.quiet', 'Images: ',
+        shown.map((image, index) => [index > 0 && ', ', link('image', image.split('@')[0], image)]),
+        total > shown.length && ` and ${count(total - shown.length)} more`),
+      isOpen && cards(problem.checks));
   }));
+}
+
+function tone({health}, {effect, checks}) {
+  if (isOutage(effect) || checks.some(code => health.checks[code].severity === 'HEALTH_ERR')) return 'bad';
+  return effect === 'advice' ? '' : 'warn';
+}
+
+function checkCard(overview, code, control) {
+  const check = overview.health.checks[code];
+  const details = explanation(overview, code, check);
+  const shown = chosen(code, SHOWN_DETAILS);
+  return make(`div.check.${STATES[check.severity].tone}`, {'data-key': code},
+    make('div.heading', make('b', check.summary.message), make('div.tools', quiet(code), control(code))),
+    make('div.quiet', lines(details.slice(0, shown))),
+    details.length > shown
+      && button(`and ${count(details.length - shown)} more`, () => choose(code, Infinity), {class: 'plain'}),
+    check.advice && make('div', 'Advice: ', message(check.advice)));
 }
 
 export function recovery(overview) {

@@ -85,7 +85,7 @@ function hostCard({name, osds, remark = ''}, link, isOneOfFew) {
     title([name ? link('host', name) : 'in no host', ' ', make('span.quiet.warn', remark)],
       osds.length ? toggle : quiet('no disks')),
     !isOpen && !isDown && bar(share),
-    osds.filter(osd => isOpen || !isDown && trouble(osd)).map(osd => diskRow(osd, link)));
+    osds.filter(osd => isOpen || trouble(osd)).map(osd => diskRow(osd, link)));
 }
 
 /** Takes the oldest line first, and shows the newest first. */

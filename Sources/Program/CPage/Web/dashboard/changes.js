@@ -14,7 +14,8 @@ import {progress} from './jobs.js';
  * @typedef {object} Options
  * @property {Record<string, any>} [values] The first values of the fields.
  * @property {Record<string, string[]>} [suggestions] The values that fields offer.
- * @property {string} [next] The address to go to afterwards.
+ * @property {(values: any) => string} [next] The address to go to afterwards.
+ * @property {(values: any) => string | false} [check] Why the form refuses values that the API would take.
  */
 
 const OUTCOME_SECONDS = 8;
@@ -97,6 +98,7 @@ class Change {
     this.values = {...options.values, ...subject};
     this.suggestions = {pool: rights().pools, ...options.suggestions};
     this.next = options.next;
+    this.check = options.check;
   }
 
   draw() {
@@ -126,8 +128,10 @@ class Change {
     const loss = preview?.loss ?? [];
     const current = isCurrent(`${this.path}/preview`) ? preview : undefined;
     if (isPlanned && !this.#isSending) this.#notePlan(current);
-    const isConfirmed = !isDestructive
-      || current?.confirm && !current.refusal && this.values.confirm === current.confirm;
+    const objection = this.check?.(this.values);
+    // Enter must not outrun a warning.
+    const isConfirmed = !objection && (!isPlanned || current) && (!isDestructive
+      || current?.confirm && !current.refusal && this.values.confirm === current.confirm);
     return [
       make('div', message(description)),
       make('div.fields', fields.map(([name, schema]) => this.#field(name, schema, required.includes(name)))),
@@ -136,7 +140,7 @@ class Change {
         && this.#field('confirm', {title: ['Type ', make('code', preview?.confirm ?? '…'), ' to confirm']}, true),
       make('div', quiet('The same on the command line'),
         unknown ? make('div.command.quiet', message(unknown)) : command(preview?.command ?? '…')),
-      make('div.error', {role: 'alert'}, message(sentence(this.#error))),
+      make('div.error', {role: 'alert'}, message(sentence(objection || this.#error))),
       tools(
         button('Cancel', dismiss),
         make(isDestructive && loss.length ? 'button.primary.danger' : 'button.primary',
@@ -220,7 +224,7 @@ class Change {
       announce(job);
       if (shown !== this) return;
       closeDialog();
-      if (this.next) location.hash = this.next;
+      if (this.next) location.hash = this.next(this.values);
     }
   }
 }

@@ -61,7 +61,10 @@ function backupTable(target, backups) {
     textColumn('Taken', backup => orUnknown(backup.time, date)),
     column('Size', backup => orUnknown(backup.size, size)),
     column('Added', backup => orUnknown(backup.added_bytes, size)),
-    actionColumn(({image, name, id}) => action('Restore', 'backup/restore', {image, target, backup: name, image_id: id},
-      {values: {destination: `${image}-restored`}})),
+    actionColumn(({image, name, id}) => [
+      action('Restore', 'backup/restore', {image, target, backup: name, image_id: id},
+        {values: {destination: `${image}-restored`}}),
+      action('Remove', 'backup/remove', {image, target, backup: name, image_id: id}),
+    ]),
   ], backups, {rows: ROWS});
 }

@@ -2,17 +2,20 @@
 
 import {make} from '../common/dom.js';
 import {count, date, size} from '../common/format.js';
+import {fitted, imageGraphs} from '../common/graphs.js';
+import {stoppedImages} from '../common/health.js';
 import {slowest} from '../common/inventory.js';
 import {chosen, read} from '../common/state.js';
 import {
   actionColumn, column, fact, filterField, known, lines, message, orUnknown, pager, properties, quiet, section,
-  sortColumn, table, textColumn, unknown, unknownNote,
+  sortColumn, switcher, table, textColumn, unknown, unknownNote,
 } from '../common/widgets.js';
-import {ago, rights} from '../dashboard/api.js';
+import {ago, readOverview, rights} from '../dashboard/api.js';
 import {action} from '../dashboard/changes.js';
 import {address, headline, link, targetLink} from '../dashboard/navigation.js';
 import {backUpAction} from './backups.js';
 import {lag, mirrorState} from './services.js';
+import {measurementTools} from './space.js';
 
 const detail = format => ({details}) => details.unknown ? unknown(details.unknown) : format(details.value);
 const COLUMNS = [
@@ -20,6 +23,7 @@ const COLUMNS = [
     link('image', image),
     value?.is_clone && quiet(' clone'),
     value?.problem && make('b.bad', {title: value.problem}, ' unusable'),
+    stoppedImages(readOverview().value).includes(image) && make('b.bad', ' stopped'),
   ], 'name'),
   column('Size', detail(details => size(details.size))),
   column('Snapshots', detail(details => count(details.snapshots))),
@@ -58,26 +62,35 @@ export function imageScreen({name}) {
     const {image, details, load} = view;
     const [pool] = image.split('/');
     const kind = ['Image in ', link('pool', pool)];
-    const leaving = {next: address('pool', {name: pool})};
+    const leaving = {next: () => address('pool', {name: pool})};
     if (view.is_incomplete) {
       return [headline(kind, image, action('Remove', 'image/remove', {image}, leaving)), problem(details.unknown)];
     }
+    const measured = read('api/image/space', {name: image}).value;
+    const range = chosen('range', 'hour');
+    const history = read('api/image/history', {name: image, range});
     return [
       headline(kind, image,
         action('Grow', 'image/grow', {image}),
+        action('Rename', 'image/rename', {image},
+          {values: {destination: image}, next: values => address('image', {name: values.destination})}),
         backUpAction(image),
         details.value?.parent && action('Flatten', 'image/flatten', {image}),
         action('Move to trash', 'image/trash', {image}, leaving)),
       problem(details.value?.problem),
       make('div.summary',
         fact(orUnknown(details.value?.size, size), 'size'),
+        fact(measured?.value ? size(measured.value.used) : unknown(measured?.failure), 'used, with its snapshots'),
         load && [
           fact(`${count(load.write_op_per_sec)} writes/s`, `${load.write_ms.toFixed(1)} ms each`),
           fact(`${count(load.read_op_per_sec)} reads/s`, `${load.read_ms.toFixed(1)} ms each`),
           load.slowest_ms > 0 && fact(slowest(load), 'slowest request in 10 minutes'),
         ]),
       imageProperties(view),
-      section('Snapshots', known(details, ({snapshots}) => snapshotTable(image, snapshots)),
+      section('Load', known(history, samples => imageGraphs(fitted(samples))),
+        switcher('range', range, {hour: 'Hour', day: 'Day'})),
+      section('Snapshots', known(details, ({snapshots}) => snapshotTable(image, snapshots, measured?.value)),
+        measurementTools('api/image/space', image, measured),
         details.value?.snapshots.length > 1 && action('Remove all', 'snapshot/purge', {image}),
         action('Take snapshot', 'snapshot/create', {image})),
       section('Clones', known(view.clones, clones => table('clones', [
@@ -111,16 +124,24 @@ function imageProperties({image, details: {value: details}, users, last_backups:
   });
 }
 
-function snapshotTable(image, snapshots) {
+function snapshotTable(image, snapshots, space) {
+  const measured = new Map(space?.snapshots.map(each => [each.name, each]));
+  const bytes = (name, field) => column(name, each => orUnknown(measured.get(each.name)?.[field], size),
+    each => measured.get(each.name)?.[field] ?? -1);
   const destination = image.slice(0, image.lastIndexOf('/') + 1);
   return table('snapshots', [
     column('Snapshot', each => [each.name, each.is_protected && quiet(' protected')], each => each.name),
     textColumn('Taken', snapshot => date(snapshot.created), snapshot => snapshot.created),
     column('Size', snapshot => size(snapshot.size)),
-    actionColumn(({name: snapshot}) => [
+    bytes('New data', 'used'),
+    bytes('Removal frees', 'unshared'),
+    actionColumn(({name: snapshot, is_protected: isProtected}) => [
       action('Clone', 'snapshot/clone', {image, snapshot}, {values: {destination}}),
       action('Roll back', 'snapshot/rollback', {image, snapshot}),
-      action('Remove', 'snapshot/remove', {image, snapshot}),
+      action('Rename', 'snapshot/rename', {image, snapshot}),
+      isProtected
+        ? action('Unprotect', 'snapshot/unprotect', {image, snapshot})
+        : action('Remove', 'snapshot/remove', {image, snapshot}),
     ]),
   ], [...snapshots].reverse(), {order: 'Taken'});
 }

@@ -1,37 +1,42 @@
 // The first screen, and the log.
 
 import {make} from '../common/dom.js';
-import {date, joined} from '../common/format.js';
-import {graphs} from '../common/graphs.js';
-import {checks, clusterState, recovery, summary} from '../common/health.js';
+import {count, date, joined} from '../common/format.js';
+import {fitted, graphs} from '../common/graphs.js';
+import {clusterState, diagnosis, recovery, summary} from '../common/health.js';
 import {hostCards, logLines, poolTable} from '../common/inventory.js';
 import {chosen, read} from '../common/state.js';
-import {filterField, known, message, more, quiet, section, switcher} from '../common/widgets.js';
+import {
+  column, filterField, known, message, more, quiet, section, switcher, table, textColumn,
+} from '../common/widgets.js';
 import {readOverview} from '../dashboard/api.js';
 import {action} from '../dashboard/changes.js';
 import {address, headline, link} from '../dashboard/navigation.js';
 import {imageControls, imageTable} from './images.js';
+import {deletedPools} from './space.js';
 
-const SHOWN = {hosts: 12, images: 10, lines: 8};
+const SHOWN = {daemons: 8, hosts: 12, images: 10, lines: 8};
 const MOST_LINES = 1000;
 
 export function overviewScreen() {
   const reading = readOverview();
   const range = chosen('range', 'day');
   // These load at the same time as the overview.
-  const history = known(read('api/history', {range}), fittedGraphs);
+  const history = known(read('api/history', {range}), samples => graphs(fitted(samples)));
   const images = imageTable({rows: SHOWN.images, order: 'Writes/s'});
   return known(reading, overview => [
     summary(overview, clusterState(reading)),
-    checks(overview, code => action('Mute', 'health/mute', {code})),
-    make('div', overview.health.mutes?.map(mute)),
+    diagnosis(overview, code => action('Mute', 'health/mute', {code}), link),
+    make('div', overview.health.mutes?.map(each => mute(each, overview.time))),
     recovery(overview),
     section('History', history, switcher('range', range, {hour: 'Hour', day: 'Day', month: 'Month'})),
     section('Pools', poolTable(overview.details.pools, link),
       // The first user of S3 creates its pools, and with them its screen.
       !overview.details.sections.includes('s3') && action('Create S3 user', 's3/user/create'),
       action('Create pool', 'pool/create', {}, {suggestions: {pool: undefined}})),
+    deletedPools(),
     section('Hosts and disks', hostCards(hosts(overview), link, SHOWN.hosts)),
+    section('Monitors and gateways', daemonTable(overview.monitors)),
     section('Images', images, imageControls()),
     section('Log', logLines(overview.log.slice(-SHOWN.lines)), make('a', {href: address('log')}, 'Whole log')),
   ], outage);
@@ -45,15 +50,28 @@ function outage(reason) {
       'monitors, and check the network between them.'));
 }
 
-/** In a young cluster, the axis begins at the first sample. */
-function fittedGraphs(history) {
-  const covered = history.time - (history.samples[0]?.time ?? 0);
-  return graphs({...history, seconds: Math.max(1, Math.min(history.seconds, covered))});
+/** Those that are down come first. */
+function daemonTable(monitors) {
+  const gateways = read('api/gateways').value?.gateways ?? [];
+  const rows = [
+    ...monitors.map(({name, is_here: isHere, leads}) =>
+      ({name: `mon.${name}`, kind: 'monitor', isDown: isHere === false, state: leads ? 'leads' : 'in the quorum'})),
+    ...gateways.map(({name, kind, state, down_since: since, images}) => ({
+      name, since, images, state: 'serves', isDown: state !== 'serves',
+      kind: kind === 's3' ? 'gateway for S3' : 'gateway for disks',
+    })),
+  ];
+  return table('daemons', [
+    column('Name', row => row.name),
+    textColumn('Kind', row => row.kind),
+    textColumn('State', row => row.isDown ? make('b.bad', 'down', row.since && ` since ${date(row.since)}`) : row.state),
+    column('Images in use', row => !row.isDown && row.images > 0 && count(row.images)),
+  ], rows.sort((a, b) => b.isDown - a.isDown), {rows: Math.max(SHOWN.daemons, rows.filter(row => row.isDown).length)});
 }
 
-function mute({code, summary, ttl}) {
+function mute({code, summary, ttl}, now) {
   return make('div.check', make('div.heading',
-    quiet(joined(`${code} is muted${ttl ? ` until ${date(ttl)}` : ''}`, summary)),
+    quiet(joined(`${code} is muted${ttl ? ` until ${date(now + ttl)}` : ''}`, summary)),
     action('Unmute', 'health/unmute', {code})));
 }
 

@@ -7,13 +7,21 @@ import {read} from '../common/state.js';
 import {actionColumn, column, fact, known, section, table, textColumn, unknown} from '../common/widgets.js';
 import {ago} from '../dashboard/api.js';
 import {action} from '../dashboard/changes.js';
-import {headline} from '../dashboard/navigation.js';
+import {address, headline} from '../dashboard/navigation.js';
 import {imageControls, imageTable} from './images.js';
+import {spaceSection} from './space.js';
+
+/** The command reads a plain number as bytes. */
+const checkUnit = ({limit, value = ''}) =>
+  limit === 'max_bytes' && /^0*[1-9]\d*$/.test(value) && `Give a unit, such as ${value}G`;
 
 export function poolScreen({name}) {
   return known(read('api/pool', {name}), ({pool, has_images: hasImages, trash}) => [
     headline(pool.application ? `Pool for ${pool.application}` : 'Pool', name,
-      action('Set quota', 'pool/quota', {pool: name}, {values: {limit: 'max_bytes'}})),
+      action('Set quota', 'pool/quota', {pool: name}, {values: {limit: 'max_bytes'}, check: checkUnit}),
+      !pool.data_shards && action('Change copies', 'pool/copies', {pool: name}, {values: {copies: pool.size}}),
+      action('Rename', 'pool/rename', {pool: name}, {next: values => address('pool', {name: values.name})}),
+      action('Delete', 'pool/delete', {pool: name}, {next: () => address('')})),
     make('div.summary',
       fact(stored(pool), 'stored'),
       fact(size(pool.available), 'can still be stored'),
@@ -23,6 +31,7 @@ export function poolScreen({name}) {
       fact(pool.pg_num, 'PGs'),
       pool.saved_bytes != null && fact(size(pool.saved_bytes), 'saved by compression')),
     hasImages && [
+      spaceSection(name),
       section('Images', imageTable({pool: name}), imageControls(name)),
       section('Trash', known(trash, trashTable)),
     ],

@@ -1,7 +1,7 @@
 // The mirror, S3 and file systems.
 
 import {make} from '../common/dom.js';
-import {count, duration, quota, size} from '../common/format.js';
+import {count, date, duration, quota, size} from '../common/format.js';
 import {chosen, read} from '../common/state.js';
 import {
   actionColumn, column, fact, filterField, known, lines, message, note, orUnknown, quiet, section, table,
@@ -54,7 +54,8 @@ export function s3Screen() {
 }
 
 function gatewayTable(gateways) {
-  const state = ({problems, waiting_seconds: seconds}) => {
+  const state = ({problems, waiting_seconds: seconds, down_since: since}) => {
+    if (since) return make('b.bad', `down since ${date(since)}`);
     const all = [seconds && `a request has waited for ${duration(seconds)}`, ...problems].filter(Boolean);
     return all.length ? make('div.error', lines(all.map(message))) : 'serves';
   };
