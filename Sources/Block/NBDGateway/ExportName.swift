@@ -17,6 +17,8 @@ package struct ExportName: Hashable, Sendable {
         package var connection: DeviceConnection?
         /// `wait-for-space`
         package var waitsForSpace = false
+        /// `reserve`, in a device's request for the description: see `SpaceReserve`.
+        package var opensReserve = false
         /// `read-only`
         package var isReadOnly = false
         /// `id=ID`, which devices and vhost-user disks of snapshots use: the image must still have this id.
@@ -56,6 +58,7 @@ package struct ExportName: Hashable, Sendable {
     private mutating func set(_ option: Substring, _ value: Substring?) -> Bool {
         switch (option, value) {
         case ("wait-for-space", nil): options.waitsForSpace = true
+        case ("reserve", nil) where options.connection != nil: options.opensReserve = true
         case ("read-only", nil): options.isReadOnly = true
         case ("id", let value?): options.id = String(value)
         case ("attachment", let value?):

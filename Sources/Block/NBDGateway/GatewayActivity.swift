@@ -100,6 +100,11 @@ public final class GatewayActivity: Sendable {
         set { state.withLock { $0.interruptedRollbacks = newValue } }
     }
 
+    /// See `ImageExport.spaceNotes`.
+    func spaceNotes(of identity: ImageIdentity, openingReserve: Bool) async -> [String] {
+        await queryAllLoops { $0.spaceNotes(of: identity, openingReserve: openingReserve) }.flatMap(\.self)
+    }
+
     /// Lets all requests that wait for rate limits proceed.
     func liftRateLimits() { for use in state.withLock(\.loops) { use.loop.execute { use.liftRateLimits() } } }
 

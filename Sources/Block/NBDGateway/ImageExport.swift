@@ -94,6 +94,12 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
         }
     }
 
+    /// What a device learns about a full pool. Call this on the loop.
+    func spaceNotes(openingReserve: Bool) -> [String] {
+        (isWaitingForSpace ? ["waits for space"] : [])
+            + (openingReserve && waiting?.openReserve() == true ? ["has a reserve"] : [])
+    }
+
     /// The host of this NVMe path has confirmed a takeover.
     func pathTookOver() {
         guard takeovers.record(of: image.info.id, at: .now()) else { return }
@@ -157,9 +163,11 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     /// its summary after the semicolons, see `ExportProperties`.
     static func description(
         of spec: ImageSpec, _ identity: ImageIdentity, pinnedID: String?, size: UInt64, isReadOnly: Bool,
-        isDetached: Bool, snapshots: [ImageSnapshot]
+        isDetached: Bool, snapshots: [ImageSnapshot], spaceNotes: [String] = []
     ) -> ExportDescription {
-        let notes = (pinnedID.map { "; id \($0)" } ?? "") + (isDetached ? "; attachment removed" : "")
+        let notes =
+            spaceNotes.map { "; \($0)" }.joined() + (pinnedID.map { "; id \($0)" } ?? "")
+            + (isDetached ? "; attachment removed" : "")
         return ExportDescription(
             name: spec.description,
             summary:

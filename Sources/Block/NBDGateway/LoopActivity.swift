@@ -45,6 +45,11 @@ final class LoopActivity: @unchecked Sendable {
 
     func liftRateLimits() { for export in exports { export.limits.lift() } }
 
+    /// See `ImageExport.spaceNotes`.
+    func spaceNotes(of identity: ImageIdentity, openingReserve: Bool) -> [String] {
+        exports.filter { $0.key.identity == identity }.flatMap { $0.spaceNotes(openingReserve: openingReserve) }
+    }
+
     /// The statistics of the images that are in use.
     var statistics: [(spec: ImageSpec, statistics: ImageStatistics)] {
         exports.map { ($0.spec, $0.image.statistics) }

@@ -13,6 +13,7 @@ final class WaitingWrites {
     }
 
     private var wait = SpaceWait<Change>()
+    private var reserve = SpaceReserve()
     private var timer: Scheduled<Void>?
     private let image: ImageSession<ExportReply>
     /// Called before each probe.
@@ -32,14 +33,21 @@ final class WaitingWrites {
         if let entry = wait.begin(Change(request: request, reply: reply, submit: submit), on: range) { start(entry) }
     }
 
+    /// See `SpaceReserve.open`.
+    func openReserve() -> Bool { reserve.open(now: image.loop.now) }
+
     private func start(_ entry: SpaceWait<Change>.Entry) {
-        entry.change.submit(.waiting(WaitingWrite(entry, of: self)))
+        let isDiscard = if case .zeroes(_, noHole: false) = entry.change.request { true } else { false }
+        let usesReserve = reserve.take(isDiscard ? 0 : UInt64(entry.range.count), now: image.loop.now)
+        image.useReserve(usesReserve)
+        entry.change.submit(.waiting(WaitingWrite(entry, of: self, usesReserve: usesReserve)))
     }
 
-    fileprivate func finish(_ entry: SpaceWait<Change>.Entry, _ outcome: ImageOutcome) {
+    fileprivate func finish(_ entry: SpaceWait<Change>.Entry, _ outcome: ImageOutcome, usedReserve: Bool = false) {
         // A write beyond the end of an image that has shrunk fails with the same error.
         let lacksSpace = if case .failed(let errno) = outcome { ExportReply.failure(errno) == .noSpace } else { false }
         if lacksSpace && entry.range.upperBound <= image.size || outcome == .done && wait.isBlocked(entry) {
+            if lacksSpace, usedReserve { reserve.exhaust() }
             wait.queueForRetry(entry)
             return scheduleProbe()
         }
@@ -68,12 +76,13 @@ final class WaitingWrites {
 package final class WaitingWrite {
     private let entry: SpaceWait<WaitingWrites.Change>.Entry
     private let writes: WaitingWrites
+    private let usesReserve: Bool
 
-    fileprivate init(_ entry: SpaceWait<WaitingWrites.Change>.Entry, of writes: WaitingWrites) {
-        (self.entry, self.writes) = (entry, writes)
+    fileprivate init(_ entry: SpaceWait<WaitingWrites.Change>.Entry, of writes: WaitingWrites, usesReserve: Bool) {
+        (self.entry, self.writes, self.usesReserve) = (entry, writes, usesReserve)
     }
 
     var reply: PendingReply { entry.change.reply }
     var isAwaited: Bool { entry.change.reply.isAwaited }
-    func finish(_ outcome: ImageOutcome) { writes.finish(entry, outcome) }
+    func finish(_ outcome: ImageOutcome) { writes.finish(entry, outcome, usedReserve: usesReserve) }
 }

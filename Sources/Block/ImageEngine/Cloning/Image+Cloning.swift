@@ -123,7 +123,8 @@ extension Image {
     ) {
         let token = PartToken.layer(query: layering.registerPending(change, on: object))
         objects.submit(
-            steps, on: ImageNaming.dataObject(prefix: prefix, number: object), scope: scope ?? scopeOfChange(index),
+            usesReserve ? steps + ObjectOperation.usingReserve : steps,
+            on: ImageNaming.dataObject(prefix: prefix, number: object), scope: scope ?? scopeOfChange(index),
             token: token.packed, isUrgent: false)
     }
 

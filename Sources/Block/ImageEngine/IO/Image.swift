@@ -52,6 +52,8 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     var lastRefusal: UInt64?
     /// When an OSD last refused the client's key.
     var lastKeyRefusal: UInt64?
+    /// See `ObjectOperation.usingReserve`.
+    var usesReserve = false
     var comparisons = Slots<ObjectComparison>()
 
     /// The requests that have begun, by slot. A slot has a reply unless it is in `free`.
@@ -375,6 +377,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         var steps = objectOperations(of: requests[index], object)
         // Without the guard, the reply would not tell that the object is absent.
         if case .zero = steps[0] { steps.insert(.assertExists, at: 0) }
+        if usesReserve, requests[index].kind.isChange { steps += ObjectOperation.usingReserve }
         objects.submit(
             steps, on: ImageNaming.dataObject(prefix: prefix, number: object),
             scope: requests[index].isMap ? scope : scopeOfChange(index), token: PartToken.part(part).packed,

@@ -303,6 +303,9 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     /// The number of operations in flight.
     public var outstanding: Int { image.outstanding }
 
+    /// Sets whether changes may use the reserve of a full pool.
+    package func useReserve(_ isAllowed: Bool) { image.usesReserve = isAllowed }
+
     /// See `Image.withPriorWait`.
     public func withPriorWait(limits: UInt64, _ body: () -> Void) { image.withPriorWait(limits: limits, body) }
 

@@ -14,6 +14,10 @@ package struct ExportProperties: Hashable, Sendable {
     package var takesOptions = false
     /// True if the attachment that was presented has been removed.
     package var isDetached = false
+    /// True if writes to the image wait for space.
+    package var waitsForSpace = false
+    /// True if the reserve was requested, and some of it is left.
+    package var hasReserve = false
     /// For a snapshot, the id of its image. See `DeviceClaim.imageID`.
     package var imageID: String?
 
@@ -182,6 +186,9 @@ package struct ExportQuery {
                 properties.isDetached = bytes.hasSuffix("; attachment removed" + end)
                 // The image's name comes first, and may contain anything.
                 let notes = bytes.split(separator: "; ").dropLast(properties.isDetached ? 3 : 2)
+                let own = notes.reversed().prefix { !$0.hasSuffix(" before every reply") }
+                properties.waitsForSpace = properties.takesOptions && own.contains("waits for space")
+                properties.hasReserve = properties.takesOptions && own.contains("has a reserve")
                 if properties.takesOptions, let words = notes.last?.split(separator: " "), words.count == 2,
                     words[0] == "id"
                 {

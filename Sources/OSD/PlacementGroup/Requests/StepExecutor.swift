@@ -269,7 +269,8 @@ final class StepExecutor<Host: PGHost>: PGComponent<Host>, UsesCounter, UsesSche
         let mayNeedSpace = step.addsData || (step.clearsPartialBlock && (execution.mayShareData || isErasureCoded))
         if mayNeedSpace, !replicator.hasSpace, !isInPlaceOverwrite(step, in: execution),
             !(step.needsLittleSpace && (execution.draft.exists || step.isCreation) && execution.request.triesWhenFull),
-            !(host.hasReserve(id.pool) && execution.request.steps.contains(.tryWhenFull))
+            !(host.hasReserve(id.pool) && execution.request.steps.contains(.tryWhenFull)),
+            !(execution.request.usesReserve && host.mayRecover(execution.request.dataSize, usingReserve: true))
         {
             if execution.request.dialect?.waitsForSpace == true { return .failed(errno: Errno.awaitsSpace) }
             return .failed(errno: replicator.isFull ? Errno.noSpace : Errno.quota)
@@ -403,6 +404,11 @@ extension OperationRequest {
     /// Whether the request may make small changes when OSDs are full.
     var triesWhenFull: Bool {
         steps.contains(.tryWhenFull) && metadataSize + contentSize <= OperationLimits.sizeWhenFull
+    }
+
+    /// The bytes that the request writes with `write`.
+    fileprivate var dataSize: Int {
+        steps.reduce(0) { sum, step in if case .write(_, let data) = step { sum + data.count } else { sum } }
     }
 
     /// The bytes that the request writes with `writeFull`.
