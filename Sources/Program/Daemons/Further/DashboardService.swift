@@ -42,12 +42,17 @@ private struct DashboardService {
         let logins = Logins(logger: logger) { name in
             await monitor.dashboardState()?.login(name).map { Account(passwordHash: $0.user.passwordHash, key: $0.key) }
         } tokens: { secret in
-            let now = UInt64(clamping: time(nil))
-            return await monitor.dashboardState()?.token(withHash: secret.hash, now: now).map { token, key in
-                Session(
-                    user: "token:\(token.name)", key: key, token: secret.text,
-                    secondsLeft: token.expires.map { Int(clamping: $0 - now) })
-            }
+            // A script may use a new token before this monitor has it.
+            let poller = Poller(every: .milliseconds(100), timeout: .seconds(3))
+            repeat {
+                let now = UInt64(clamping: time(nil))
+                if let (token, key) = await monitor.dashboardState()?.token(withHash: secret.hash, now: now) {
+                    return Session(
+                        user: "token:\(token.name)", key: key, token: secret.text,
+                        secondsLeft: token.expires.map { Int(clamping: $0 - now) })
+                }
+            } while await poller.next()
+            return nil
         }
         site = DashboardSite(logins: logins, directory: directory, logger: logger) { await monitor.dashboardState() }
     }
