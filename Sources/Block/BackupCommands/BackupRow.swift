@@ -1,4 +1,5 @@
 import Backups
+import RBD
 import Reports
 import Wire
 
@@ -19,6 +20,9 @@ package struct BackupRow: Report, Sendable {
     var snapshot: Name?
     var group: Name?
     var schedule: String?
+    /// The namespace and name of the image's claim in Kubernetes.
+    var claim: String?
+
     /// When the object lock of the backup's oldest block expires.
     var lockedUntil: String?
     /// Why the backup cannot be restored.
@@ -30,6 +34,7 @@ package struct BackupRow: Report, Sendable {
         (cluster, chain, number) = (backup.chain.clusterID, backup.chain.description, backup.attempt.number)
         (time, size, addedBytes) = (TextFormat.time(head.time), head.image.size, head.addedBytes)
         (snapshot, group, schedule) = (head.snapshot, head.group?.name, head.run?.schedule)
+        claim = VolumeClaim(head.image.metadata.map { (key: $0.key, value: $0.value) })?.description
         lockedUntil = head.lockedUntil.map(TextFormat.time)
     }
 
@@ -53,7 +58,7 @@ package struct BackupRow: Report, Sendable {
             ("SIZE", .right, { $0.size.map(TextFormat.bytes) }),
             ("ADDED", .right, { $0.addedBytes.map(TextFormat.bytes) }),
             ("ID", .left, { $0.id }), ("SNAPSHOT", .left, { $0.snapshot?.text }), ("GROUP", .left, { $0.group?.text }),
-            ("LOCKED UNTIL", .left, { $0.lockedUntil }), ("ERROR", .left, { $0.error }),
+            ("CLAIM", .left, { $0.claim }), ("LOCKED UNTIL", .left, { $0.lockedUntil }), ("ERROR", .left, { $0.error }),
         ]
         let columns = all.filter { column in rows.contains { column.2($0) != nil } }
         return TextFormat.table(

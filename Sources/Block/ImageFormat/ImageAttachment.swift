@@ -84,6 +84,14 @@ package struct ImageAttachments: Hashable, Sendable {
         for index in all.indices where all[index].number == number { all[index].isBeingRemoved = true }
     }
 
+    package mutating func makeReadOnly(_ number: UInt64) {
+        for (index, old) in all.enumerated() where old.number == number {
+            all[index] = ImageAttachment(
+                number: number, holder: old.holder, isReadOnly: true, isBeingRemoved: old.isBeingRemoved,
+                options: old.options)
+        }
+    }
+
     package mutating func set(_ options: ImageAttachment.Options, of number: UInt64) {
         for index in all.indices where all[index].number == number { all[index].options = options }
         for index in ofSnapshots.indices where ofSnapshots[index].number == number {

@@ -23,6 +23,8 @@ package struct ImageView: Report, Sendable {
         /// Why the image cannot be opened.
         let problem: String?
         let snapshots: [Snapshot]
+        /// The namespace and name of its claim in Kubernetes.
+        let claim: String?
     }
 
     struct Snapshot: Codable {
@@ -89,7 +91,7 @@ private struct ImageParts {
                 snapshots: header.visibleSnapshots.map {
                     .init(
                         name: $0.name, size: $0.size.rawValue, created: $0.created.seconds, isProtected: $0.isProtected)
-                })
+                }, claim: try await VolumeClaim(of: info, in: images.store)?.description)
         }
     }
 

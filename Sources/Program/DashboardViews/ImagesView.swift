@@ -28,6 +28,8 @@ package struct ImagesView: Report, Sendable {
         /// Why the image cannot be opened.
         let problem: String?
         let lastBackup: UInt64?
+        /// The namespace and name of its claim in Kubernetes.
+        let claim: String?
     }
 
     /// The number of images that match the filter.
@@ -65,7 +67,8 @@ extension ImagesView.Details {
         self.init(
             size: info.header.size.rawValue, snapshots: snapshots.count, lastSnapshot: snapshots.last?.created.seconds,
             isClone: info.header.parent != nil, owner: info.header.owner?.name, problem: info.header.problem,
-            lastBackup: try await LastBackup.all(of: info, in: images).compactMap(\.time).max())
+            lastBackup: try await LastBackup.all(of: info, in: images).compactMap(\.time).max(),
+            claim: try await VolumeClaim(of: info, in: images.store)?.description)
     }
 }
 

@@ -103,6 +103,7 @@ extension RBDCommand {
                 let snapshot = try image.snapshot.map { try images.find($0, info) }
                 var report = ImageReport(info, snapshot)
                 report.rollback = RollbackReport(of: info, in: images)
+                report.claim = try await VolumeClaim(of: info, in: images.store)?.description
                 if let pool = info.header.dataPool {
                     // Shows the pool's id if the pool no longer exists.
                     report.dataPool = try await cluster.map().pools[pool]?.name ?? Name("\(pool.rawValue)")
@@ -239,6 +240,8 @@ private struct ImageReport: Report {
     var stripeCount: UInt64?
     var mirroring: MirroringReport?
     var rollback: RollbackReport?
+    /// The namespace and name of its claim in Kubernetes.
+    var claim: String?
 
     init(_ info: ImageInfo, _ snapshot: ImageSnapshot? = nil) {
         name = info.name
@@ -285,6 +288,7 @@ private struct ImageReport: Report {
             + (stripeUnit.map { "\tstripe unit: \(TextFormat.bytes($0))\n" } ?? "")
             + (stripeCount.map { "\tstripe count: \($0)\n" } ?? "") + (mirroring?.text ?? "")
             + (rollback.map { "\trollback: \($0.text)\n" } ?? "")
+            + (claim.map { "\tclaim: \(Text.clean($0))\n" } ?? "")
     }
 }
 

@@ -67,9 +67,7 @@ package struct AttachmentRegistry: Sendable {
         for holder: Name, isReadOnly: Bool = false, options: ImageAttachment.Options = .init(), to name: Name
     ) async throws(RBDError) -> ImageAttachment {
         try await requireLevel(for: options)
-        guard (1...OwnershipLimits.maxHolderBytes).contains(holder.utf8.count) else {
-            throw .invalid("the name of a holder has 1 to \(OwnershipLimits.maxHolderBytes) bytes: give another one")
-        }
+        try Self.check(holder: holder)
         for _ in 0..<ImageLimits.attempts {
             let (active, info) = try await store.leading(to: name)
             var attachments = info.header.attachments
@@ -132,6 +130,12 @@ package struct AttachmentRegistry: Sendable {
         throw .contended(store.displayName(name))
     }
 
+    static func check(holder: Name) throws(RBDError) {
+        guard (1...OwnershipLimits.maxHolderBytes).contains(holder.utf8.count) else {
+            throw .invalid("the name of a holder has 1 to \(OwnershipLimits.maxHolderBytes) bytes: give another one")
+        }
+    }
+
     private func requireLevel(for options: ImageAttachment.Options) async throws(RBDError) {
         guard options != .init(), let reason = await store.pool.level.refusal(of: .attachmentOptions) else { return }
         throw RBDError(errno: Errno.notSupported, reason)
@@ -191,7 +195,7 @@ package struct AttachmentRegistry: Sendable {
     }
 
     /// False if the header has changed.
-    private func replaceAttachments(
+    func replaceAttachments(
         of info: ImageInfo, by attachments: ImageAttachments, and more: [ObjectOperation] = []
     ) async throws(RBDError) -> Bool {
         let steps: [ObjectOperation] = [
@@ -272,6 +276,14 @@ package struct AttachmentRegistry: Sendable {
             }
         }
         throw .contended(store.displayName(name))
+    }
+
+    /// Ends the sessions of removed attachments. They cannot write, but would keep their image from being removed.
+    func evictDetachedSessions(of info: ImageInfo) async throws(RBDError) {
+        let detached = try await clients.openHandles(of: info).filter { handle in
+            handle.watcher != nil && handle.record.attachment.map { info.header.attachments[$0] == nil } == true
+        }
+        try await SessionFence(store).evict(detached, of: info)
     }
 
     /// While a migration commits, the name leads to no image for a moment, but the id does.

@@ -15,6 +15,11 @@ package struct UnformattedMark: Sendable {
     /// The mark of an image that nobody is formatting.
     static var entry: KeyValue { KeyValue(ImageNaming.unformatted, ImageNaming.number(0)) }
 
+    /// True if the image has only zeros, because nobody has begun to format it or its origin.
+    package static func isBlank(_ header: ImageHeader) -> Bool {
+        header.unformatted == entry.value && header.parent == nil && header.lastRollback == nil
+    }
+
     /// Lets the writes of an attachment keep the mark. False if the image must not be formatted. That includes shared
     /// images, to which others may write meanwhile. Throws EBUSY if the header has changed since it was read.
     package func beginFormatting(_ info: ImageInfo, as attachment: UInt64) async throws(RBDError) -> Bool {

@@ -21,6 +21,7 @@ const detail = format => ({details}) => details.unknown ? unknown(details.unknow
 const COLUMNS = [
   column('Image', ({image, details: {value}}) => [
     link('image', image),
+    value?.claim && quiet(` ${value.claim}`),
     value?.is_clone && quiet(' clone'),
     value?.problem && make('b.bad', {title: value.problem}, ' unusable'),
     stoppedImages(readOverview().value).includes(image) && make('b.bad', ' stopped'),
@@ -114,6 +115,7 @@ function imageProperties({image, details: {value: details}, users, last_backups:
   const parent = details?.parent;
   return properties({
     'Used by': list(users, 'nobody', ({name, peers}) => [name, peers.length > 0 && quiet(` for ${peers.join(', ')}`)]),
+    'Claim': details?.claim,
     'Writer': details?.owner,
     'Backup last seen': list(backups, 'none', ({target, time}) =>
       [orUnknown(time, ago), ', in ', targetLink(target, image)]),
