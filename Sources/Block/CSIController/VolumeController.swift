@@ -55,11 +55,13 @@ package struct VolumeController: ControllerService {
 
     package func createVolume(_ request: CreateVolumeRequest) async throws -> Volume {
         try await exclusively(request.name) {
-            let (store, info) = try await VolumeCreation(request, home: home, index: index).run()
+            let creation = try await VolumeCreation(request, home: home, index: index)
+            let (store, info) = try await creation.run()
             try await maintenance.limitDepth(of: info, in: store)
             return Volume(
                 volumeID: "\(try await finder.id(of: info, in: store))",
-                capacityBytes: Int64(info.header.size.rawValue), contentSource: request.contentSource)
+                capacityBytes: Int64(info.header.size.rawValue), volumeContext: creation.volumeContext,
+                contentSource: request.contentSource)
         }
     }
 
@@ -69,7 +71,7 @@ package struct VolumeController: ControllerService {
             guard let found = try await finder.locate(id) else { return }
             let store = found.store
             if let info = found.info, !found.isDeleted {
-                if let attachment = info.header.attachments.all.first { throw Self.attached(id, attachment) }
+                if let attachment = info.header.attachments.all.first { throw VolumeAttacher.attached(id, attachment) }
                 await maintenance.stopFlattening(info.id)
                 try await index.addPlace(of: store)
                 let time = try await ImageMetadata(store).trashTime(
@@ -124,29 +126,9 @@ package struct VolumeController: ControllerService {
     // MARK: Attachments
 
     package func publishVolume(_ request: ControllerPublishVolumeRequest) async throws -> [String: String] {
-        let use = try VolumeUse(request.capability)
-        try VolumeUse.checkContext(request.volumeContext)
-        let (id, node) = (try VolumeID(existing: request.volumeID), Name(request.nodeID))
-        return try await exclusively("\(id)") {
-            let (store, info) = try await finder.image(of: id)
-            if let reason = Self.refusal(of: use, by: info) { throw RPCError(.failedPrecondition, reason) }
-            if !use.isReadOnly, !request.isReadOnly { try store.require(.write, on: info) }
-            for other in info.header.attachments.all {
-                let canCoexist =
-                    use.isShared || request.capability.accessMode == .multiNodeReaderOnly && other.isReadOnly
-                if other.isBeingRemoved {
-                    try await AttachmentRegistry(store.pinned(to: info)).removeAttachment(other.number, of: info.name)
-                } else if other.holder != node, !canCoexist {
-                    throw Self.attached(id, other)
-                }
-            }
-            try await index.addPlace(of: store)
-            let attachment = try await RPCError.translating(busy: .failedPrecondition) {
-                try await AttachmentRegistry(store.pinned(to: info)).addAttachment(
-                    for: node, isReadOnly: use.isReadOnly || request.isReadOnly, to: info.name)
-            }
-            return [PublishContext.attachment: "\(attachment.number)"]
-        }
+        let attacher = try VolumeAttacher(request)
+        let attachment = try await exclusively(attacher.key) { try await attacher.attach(in: index) }
+        return [PublishContext.attachment: "\(attachment.number)"]
     }
 
     package func unpublishVolume(_ request: ControllerUnpublishVolumeRequest) async throws {
@@ -165,16 +147,13 @@ package struct VolumeController: ControllerService {
         }
     }
 
-    private static func attached(_ id: VolumeID, _ attachment: ImageAttachment) -> RPCError {
-        RPCError(
-            .failedPrecondition,
-            "volume \(id) is attached to node '\(ImageSpec.displayName(attachment.holder))': detach it first")
-    }
-
-    private static func refusal(of use: VolumeUse, by info: ImageInfo) -> String? {
-        guard use.isShared, info.header.hasExclusiveLock else { return nil }
-        return
-            "image '\(ImageSpec.displayName(info.name))' has exclusive-lock, which allows one writer: choose another access mode"
+    /// Records the claim to which a volume is bound. A mirror's copy gets it from its primary.
+    package func record(_ claim: VolumeClaim, of id: VolumeID) async throws {
+        let (store, info) = try await finder.image(of: id)
+        guard try await VolumeClaim(of: info, in: store) != claim, (try? store.require(.write, on: info)) != nil else {
+            return
+        }
+        try await store.changeHeader(of: info, VolumeClaim.steps(recording: claim))
     }
 
     // MARK: Snapshots
@@ -211,7 +190,7 @@ package struct VolumeController: ControllerService {
             guard wanted.place == place, [nil, pools[info.header.dataPool ?? store.poolID]].contains(wanted.dataPool),
                 wanted.limits.values.allSatisfy({ settings[$0].flatMap(ImageSetting.number) == UInt64($1) })
             else { return "image '\(store.displayName(info.name))' has other parameters" }
-            return uses.compactMap { Self.refusal(of: $0, by: info) }.first
+            return uses.compactMap { VolumeAttacher.refusal(of: $0, by: info) }.first
         }
     }
 

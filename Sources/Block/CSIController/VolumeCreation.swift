@@ -21,6 +21,7 @@ struct VolumeCreation: Sendable {
     private var name: Name { Name(request.name) }
     private var finder: VolumeFinder { VolumeFinder(index.cluster) }
     private var isShared: Bool { uses.contains(where: \.isShared) }
+    var volumeContext: [String: String] { parameters.volumeContext }
     private var minimumBytes: UInt64 { uses.compactMap(\.fileSystem?.minimumBytes).max() ?? 0 }
 
     /// Checks the request, and changes nothing.
@@ -120,8 +121,29 @@ struct VolumeCreation: Sendable {
         (options.dataPool, options.isShared, options.clonesWholeObjects) = (parameters.dataPool, isShared, isShared)
         let entries = parameters.limits.headerEntries + [KeyValue(ImageMetadata.annotationKey(Self.annotation), record)]
         // A clone has the limits of its own class.
-        let steps: [ObjectOperation] = [.removeOmap(keys: IOLimits.allKeys), .setOmap(entries: entries)]
+        let steps =
+            [.removeOmap(keys: IOLimits.allKeys), .setOmap(entries: entries)] + VolumeClaim.steps(recording: claim)
         return VolumeImages.Definition(name: name, size: size, options: options, steps: steps)
+    }
+
+    private var claim: VolumeClaim? {
+        var claim = VolumeClaim(request.parameters)
+        claim?.volumeMode = uses.contains { $0.fileSystem != nil } ? "Filesystem" : "Block"
+        claim?.accessModes = request.capabilities.map {
+            switch $0.accessMode {
+            case .singleNodeWriter, .singleNodeMultiWriter: "ReadWriteOnce"
+            case .singleNodeSingleWriter: "ReadWriteOncePod"
+            case .singleNodeReaderOnly, .multiNodeReaderOnly: "ReadOnlyMany"
+            case .multiNodeSingleWriter, .multiNodeMultiWriter: "ReadWriteMany"
+            }
+        }
+        return claim
+    }
+
+    /// True if this driver has created the image from a snapshot or another volume.
+    static func isRestored(_ info: ImageInfo, in store: ImageStore) async throws(RBDError) -> Bool {
+        let record = try await ImageMetadata(store).annotation(annotation, ofID: info.id, info.name)
+        return record.map { String($0).contains("\nsource=") } ?? false
     }
 
     /// Everything that a repeated request must agree on, except for the size.
@@ -131,6 +153,7 @@ struct VolumeCreation: Sendable {
         case nil: break
         case .snapshot(let id), .volume(let id): lines.append("source=\(id)")
         }
+        lines += volumeContext.map { "\($0)=\($1)" }
         return Bytes((lines + parameters.limits.values.map { "\($0)=\($1)" }.sorted()).joined(separator: "\n"))
     }
 }

@@ -10,6 +10,8 @@ struct VolumeParameters: Sendable {
     let place: PoolSpec
     let dataPool: Name?
     let limits: IOLimits
+    /// What nodes need to know.
+    let volumeContext: [String: String]
 
     /// A pool without a namespace means its default namespace, unless it is the pool of `home`.
     init(_ parameters: [String: String], mutable: [String: String] = [:], home: PoolSpec) throws {
@@ -18,13 +20,15 @@ struct VolumeParameters: Sendable {
         let pool = take("pool") ?? home.pool
         place = PoolSpec(pool: pool, namespace: take("namespace") ?? (pool == home.pool ? home.namespace : ""))
         dataPool = take("dataPool").flatMap { $0 == pool ? nil : $0 }
+        let options = rest.removeValue(forKey: VolumeUse.formatOptionsKey)
+        volumeContext = options.map { [VolumeUse.formatOptionsKey: $0] } ?? [:]
         try place.check()
         guard place.namespace.utf8.count <= VolumeID.namespaceBytes else {
             throw RPCError(
                 .invalidArgument,
                 "the namespace of a volume has at most \(VolumeID.namespaceBytes) bytes: choose another")
         }
-        let fixed = try IOLimits(rest, alternatives: "pool, namespace, dataPool, or ")
+        let fixed = try IOLimits(rest, alternatives: "pool, namespace, dataPool, mkfsOptions, or ")
         limits = try IOLimits(fixed.values.merging(mutable) { $1 })
     }
 

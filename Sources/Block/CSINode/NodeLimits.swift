@@ -12,5 +12,8 @@ enum NodeLimits {
     static let resizeTimeout = Duration.seconds(60)
     /// How long a call waits for brief users of a device or a mount, such as udev.
     static let busyTimeout = Duration.seconds(10)
+    /// How often a call that takes long asks whether its device waits for space.
+    static let spaceInterval = Duration.seconds(1)
+    static let processScanInterval = Duration.seconds(5)
     static let pollInterval = Duration.milliseconds(100)
 }

@@ -13,6 +13,7 @@ package protocol VolumeCluster: Sendable {
     func store(ofPool name: Name, namespace: Name) async throws -> ImageStore
     /// A message if the pool has reached its quota.
     func quotaProblem(ofPool id: PoolID) async throws -> String?
+    func fullPools() async throws -> [PoolID: FullPool]
     /// How much more data a pool can store.
     func availableBytes(inPool name: Name) async throws -> UInt64
 }
@@ -30,13 +31,26 @@ extension Cluster: VolumeCluster {
 
     package func quotaProblem(ofPool id: PoolID) async throws -> String? {
         guard let pool = try await map().pool(id), pool.quota?.isReached == true else { return nil }
-        return "pool '\(pool.name)' has reached its quota: raise it, or delete data"
+        return FullPool.quotaProblem(of: pool.name)
+    }
+
+    package func fullPools() async throws -> [PoolID: FullPool] {
+        let (report, map) = (try await spaceReport(), try await map())
+        var found: [PoolID: FullPool] = [:]
+        for space in report.pools {
+            if let pool = map.pool(PoolID(space.id)) { found[pool.id] = FullPool(pool, space) }
+        }
+        return found
+    }
+
+    private func spaceReport() async throws -> SpaceReport {
+        let reply = try await command(["df"])
+        guard reply.errno == 0 else { throw RADOSError(errno: reply.errno, reply.message) }
+        return try SpaceReport(json: reply.output)
     }
 
     package func availableBytes(inPool name: Name) async throws -> UInt64 {
-        let reply = try await command(["df"])
-        guard reply.errno == 0 else { throw RADOSError(errno: reply.errno, reply.message) }
-        guard let stats = try SpaceReport(json: reply.output).pools.first(where: { $0.name == name })?.stats else {
+        guard let stats = try await spaceReport().pools.first(where: { $0.name == name })?.stats else {
             return 0
         }
         let quota = stats.quotaBytes == 0 ? .max : stats.quotaBytes

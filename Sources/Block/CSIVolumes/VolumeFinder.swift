@@ -28,6 +28,11 @@ package struct VolumeFinder: Sendable {
         return (found.store, info)
     }
 
+    package func dataPool(of id: VolumeID) async throws -> PoolID {
+        let (store, info) = try await image(of: id)
+        return info.header.dataPool ?? store.poolID
+    }
+
     /// Nil if the volume was deleted with its pool. A volume of another cluster is an error, since it may still exist.
     package func locate(_ id: VolumeID) async throws -> Location? {
         let own = try await cluster.clusterID()

@@ -11,7 +11,10 @@ package enum VolumeFileSystem: String, CaseIterable, Sendable {
 
 /// A supported way to use a volume.
 package struct VolumeUse: Hashable, Sendable {
-    /// Nil for raw block.
+    /// The parameter of a class, and the attribute of its volumes, with further arguments for `mkfs`.
+    package static let formatOptionsKey = "mkfsOptions"
+
+    /// What a new volume gets; nil for raw block.
     package let fileSystem: VolumeFileSystem?
     package let isReadOnly: Bool
     /// True if several nodes write.
@@ -49,9 +52,9 @@ package struct VolumeUse: Hashable, Sendable {
         key.hasPrefix("csi.storage.k8s.io/") || key == "storage.kubernetes.io/csiProvisionerIdentity"
     }
 
-    /// Throws INVALID_ARGUMENT for attributes of a volume, since none has an effect.
+    /// Throws INVALID_ARGUMENT for unknown attributes of a volume.
     package static func checkContext(_ context: [String: String]) throws(RPCError) {
-        guard let key = context.keys.filter({ !isInformational($0) }).min() else { return }
+        guard let key = context.keys.filter({ !isInformational($0) && $0 != formatOptionsKey }).min() else { return }
         throw RPCError(.invalidArgument, "volume attribute '\(ImageSpec.displayName(key))' is unknown: remove it")
     }
 }

@@ -349,6 +349,8 @@ struct NBDCommand: AsyncParsableCommand {
     var shared = false
     @Flag(help: "Refuse an image that another client uses, here or through another gateway, instead of taking it over.")
     var exclusive = false
+    @Flag(help: "Wait without a timeout for the monitors, and until another server at --socket has ended.")
+    var wait = false
     @Option(
         help: ArgumentHelp(
             """
@@ -386,7 +388,7 @@ struct NBDCommand: AsyncParsableCommand {
                 errno: EINVAL,
                 "--shared, --exclusive and --only-exports do not apply to NVMe: give --nvme-listen to another gateway")
         }
-        configuration.isExclusive = exclusive
+        (configuration.isExclusive, configuration.waitsToStart) = (exclusive, wait)
         if let threads { configuration.loops = threads }
         configuration.dataDirectory = data ?? VhostUserPaths.data(ofGatewayAt: socket)
         configuration.requiresDataDirectory = data != nil
@@ -424,7 +426,7 @@ struct NBDCommand: AsyncParsableCommand {
             let policy = try exports.policy
             return { try await .nbd(configuration, monitors: monitors, key: key, isShared: isShared, policy: policy) }
         }
-        guard !isShared, !options.waitForSpace, exports.areAllImages, data == nil else {
+        guard !isShared, !wait, !options.waitForSpace, exports.areAllImages, data == nil else {
             throw CommandError(errno: EINVAL, "--memory serves no images: leave out the options about them")
         }
         let size: ByteCount

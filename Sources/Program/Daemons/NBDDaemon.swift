@@ -37,6 +37,8 @@ package struct NBDConfiguration: Sendable {
     package var isExclusive = false
     /// Whether writes wait for space instead of failing.
     package var waitsForSpace = false
+    /// Whether it waits without a timeout for the monitors, and for the end of another server at its unix socket.
+    package var waitsToStart = false
     /// False if the server starts only to verify the setup, and serves no clients.
     package var servesClients = true
     /// Whether other hosts may reach it.
@@ -231,7 +233,13 @@ extension RunningDaemon {
         let logger = DaemonLog.logger("nbd")
         try configuration.requireSafeAddresses(logger)
         let store = try configuration.openVhostUserStore(logger)
-        let cluster = try await connect(to: monitors, key, logger)
+        // A successor has inherited the socket at which it would wait.
+        if configuration.waitsToStart, configuration.predecessor == nil {
+            let paths = configuration.listen.compactMap { if case .unix(let path) = $0 { path } else { nil } }
+            try await waitUntilFree(paths, logger)
+        }
+        let cluster = try await connect(
+            to: monitors, key, logger, timeout: configuration.waitsToStart ? nil : .seconds(30))
         connected(cluster)
         @Sendable func configure(_ cluster: Cluster) {
             configuration.polling.enable(on: cluster.loop)
@@ -320,6 +328,15 @@ extension RunningDaemon {
                 logger.warning("waits for monitors: \(error)")
             }
             try await poller.wait()
+        }
+    }
+
+    /// Waits until no other server listens at the unix sockets.
+    static func waitUntilFree(_ paths: [String], _ logger: Logger) async throws(CommandError) {
+        let poller = Poller(every: .milliseconds(500), timeout: nil)
+        for path in paths where UnixSocketFile(path: path).isServed {
+            logger.notice("waits until the server at \(path) has ended")
+            while UnixSocketFile(path: path).isServed { try await poller.wait() }
         }
     }
 

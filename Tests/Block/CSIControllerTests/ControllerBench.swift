@@ -28,6 +28,7 @@ final class MemoryVolumeCluster: VolumeCluster {
     func poolNames() -> [PoolID: Name] { [pool.id: pool.name] }
     func store(ofPool name: Name, namespace: Name) -> ImageStore { images.store }
     func quotaProblem(ofPool id: PoolID) -> String? { nil }
+    func fullPools() -> [PoolID: FullPool] { [:] }
     func availableBytes(inPool name: Name) -> UInt64 { 1 << 40 }
 }
 

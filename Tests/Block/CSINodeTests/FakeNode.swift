@@ -24,6 +24,20 @@ final class FakeNode: Sendable {
         var content = Content.empty
         var hasErrors = false
         var hasGateway = true
+        /// True if synced files are only in the journal.
+        var needsReplay = false
+        /// The attachment that may write only to replay the journal.
+        var replayer: UInt64?
+        /// True if another mount namespace has a copy of the staged mount.
+        var hasMountCopy = false
+        var fullPool: FullPool?
+        /// How many steps can still write to the full pool.
+        var reserve = 0
+        var isReserveOpen = false
+        var hasKilledProcess = false
+        /// True while a step waits for space.
+        var isBlocked = false
+
         /// True while the `mkfs` of an interrupted call runs on.
         var isToolRunning = false
         var devices: [MappedDevice] = []
@@ -47,6 +61,9 @@ final class FakeNode: Sendable {
         set { stored.withLock { $0 = newValue } }
     }
 
+    /// Changes the state while a call runs.
+    func change(_ body: (inout State) -> Void) { stored.withLock { body(&$0) } }
+
     /// A new driver.
     var service: VolumeNode {
         VolumeNode(name: "a", host: NodeHost(volumes: self, devices: self, mounts: self, tools: self))
@@ -55,9 +72,30 @@ final class FakeNode: Sendable {
     /// A fault strikes before the step, or between the step and its result.
     private func step<Output>(_ body: (inout State) throws -> Output) throws -> Output {
         try strike()
-        let output = try body(&state)
+        let output = try stored.withLock { try body(&$0) }
         try strike()
         return output
+    }
+
+    /// Waits like a write to a full pool. False if the device was aborted.
+    @discardableResult private func write(to device: UInt32) async -> Bool {
+        while true {
+            let result: Bool? = stored.withLock { now in
+                now.isBlocked = false
+                if now.aborted.contains(device) || !now.devices.contains(where: { $0.number == device }) {
+                    return false
+                }
+                if now.fullPool == nil { return true }
+                if now.isReserveOpen, now.reserve > 0 {
+                    now.reserve -= 1
+                    return true
+                }
+                now.isBlocked = true
+                return nil
+            }
+            if let result { return result }
+            await Task.yield()
+        }
     }
 
     private func strike() throws {
@@ -83,7 +121,18 @@ extension FakeNode: VolumeAccess {
         let (now, spec) = (try step { $0 }, try ImageSpec(parsing: "rbd/a"))
         guard now.exists else { throw RPCError(.notFound, "deleted") }
         return now.attachments[attachment].map {
-            AttachedVolume(spec: spec, size: now.size, isReadOnly: $0, isUnformatted: now.isMarked)
+            var volume = AttachedVolume(spec: spec, size: now.size, isReadOnly: $0, isUnformatted: now.isMarked)
+            volume.mustReplay = now.replayer == attachment
+            return volume
+        }
+    }
+
+    func fullPool(of id: VolumeID) -> FullPool? { state.fullPool }
+
+    func markReplayed(_ id: VolumeID, as attachment: UInt64) throws {
+        try step { now in
+            if now.needsReplay || !now.devices.isEmpty { Issue.record("the replay is not complete") }
+            (now.replayer, now.attachments[attachment]) = (nil, true)
         }
     }
 
@@ -121,13 +170,17 @@ extension FakeNode: NodeDevices {
     func unmap(_ device: MappedDevice) throws {
         try step { now in
             if now.mounts.contains(where: { $0.device == device.number }) { Issue.record("the device is mounted") }
+            if now.hasMountCopy { throw RPCError(.failedPrecondition, "it is mounted") }
             now.devices.removeAll { $0.number == device.number }
         }
     }
 
     func abort(_ device: MappedDevice) throws {
         try step { now in
-            if now.attachments[device.backend.claim?.attachment ?? 0] != nil { Issue.record("writes are lost") }
+            let hasNoSpace = now.fullPool.map { !$0.hasReserve || now.reserve == 0 } == true
+            if now.attachments[device.backend.claim?.attachment ?? 0] != nil, !hasNoSpace {
+                Issue.record("writes are lost")
+            }
             if now.mounts.contains(where: { $0.device == device.number }) {
                 now.aborted.insert(device.number)
             } else {
@@ -138,8 +191,23 @@ extension FakeNode: NodeDevices {
 
     func state(of device: MappedDevice, timeout: Duration) -> DeviceState {
         guard state.hasGateway, state.exists else { return .waiting(reason: "no answer") }
-        return state.attachments[device.backend.claim?.attachment ?? 0] == nil ? .detached : .served
+        guard state.attachments[device.backend.claim?.attachment ?? 0] != nil else { return .detached }
+        return state.isBlocked ? .waitingForSpace : .served
     }
+
+    func waitUntilShortOfSpace(_ device: MappedDevice) async -> Bool {
+        repeat { await Task.yield() } while !state.isBlocked && !Task.isCancelled
+        return !Task.isCancelled
+    }
+
+    func openReserve(of device: MappedDevice) -> Bool? {
+        stored.withLock { now in
+            now.isReserveOpen = true
+            return now.reserve > 0 ? true : now.isBlocked ? false : nil
+        }
+    }
+
+    func usedByKilledProcesses() -> [MappedDevice] { state.hasKilledProcess ? state.devices : [] }
 
     func waitForSize(_ size: UInt64, of device: MappedDevice) throws {
         try step { now in
@@ -149,10 +217,18 @@ extension FakeNode: NodeDevices {
 }
 
 extension FakeNode: NodeTools {
-    func format(_ device: MappedDevice, as type: VolumeFileSystem) throws {
+    func fileSystem(on device: MappedDevice) throws -> VolumeFileSystem? {
+        try step { if case .fileSystem(let type, _) = $0.content { type } else { nil } }
+    }
+
+    func growthFailure(of device: MappedDevice) -> String? { nil }
+
+    func format(_ device: MappedDevice, _ command: FormatCommand) async throws {
+        guard await write(to: device.number) else { throw RPCError(.internal, "I/O error") }
+        guard !command.words.contains("-n") else { return }
         #expect(state.isMarked && state.formatter == device.backend.claim?.attachment)
         try step { ($0.content, $0.isToolRunning) = (.halfFormatted, true) }
-        try step { ($0.content, $0.isToolRunning) = (.fileSystem(type, size: device.size), false) }
+        try step { ($0.content, $0.isToolRunning) = (.fileSystem(command.type, size: device.size), false) }
     }
 
     func grow(_ type: VolumeFileSystem, on device: MappedDevice, mountedAt path: String) throws {
@@ -170,10 +246,14 @@ extension FakeNode: NodeMounts {
     func resolve(_ path: String) -> String { path }
     func all() throws -> [NodeMount] { state.mounts }
 
-    func mount(_ device: MappedDevice, as type: VolumeFileSystem, at path: String, _ flags: MountFlags) throws {
+    func mount(_ device: MappedDevice, as type: VolumeFileSystem, at path: String, _ flags: MountFlags) async throws {
         #expect(!state.isMarked && (flags.isReadOnly || !device.isReadOnly))
+        #expect(!flags.data(for: type).contains("norecovery"))
+        if !device.isReadOnly, await !write(to: device.number) { throw RPCError(.internal, "I/O error") }
         try step {
             guard case .fileSystem(type, _) = $0.content else { throw RPCError(.failedPrecondition, "no file system") }
+            if $0.needsReplay, device.isReadOnly { throw RPCError(.failedPrecondition, "it must be replayed") }
+            $0.needsReplay = false
             $0.mounts.append(
                 NodeMount(path: path, device: device.number, fileSystem: type, isReadOnly: flags.isReadOnly))
         }
@@ -187,8 +267,11 @@ extension FakeNode: NodeMounts {
         try step { $0.mounts.append(mount) }
     }
 
-    func unmount(_ path: String) throws {
+    func unmountCopies(at path: String) throws { try step { $0.hasMountCopy = false } }
+
+    func unmount(_ path: String) async throws {
         let index = try #require(state.mounts.lastIndex { $0.path == path })
+        if let device = state.mounts[index].device, !state.mounts[index].isReadOnly { await write(to: device) }
         try step { now in
             let mount = now.mounts.remove(at: index)
             guard let device = mount.device, !now.mounts.contains(where: { $0.device == device }) else { return }

@@ -68,6 +68,19 @@ import Testing
             })
     }
 
+    @Test(arguments: [false, true]) func readerMountsOnlyAfterTheReplay(isFatal: Bool) async throws {
+        let kubelet = Kubelet(mode: .multiNodeReaderOnly), node = kubelet.node
+        (node.state.isMarked, node.state.content) = (false, .fileSystem(.ext4, size: 1))
+        (node.state.needsReplay, node.state.replayer) = (true, 1)
+        func stage() async throws { try await kubelet.stage() }
+        try await interrupt(node, isFatal: isFatal, stage) { _, expected in
+            try await kubelet.stage()
+            #expect(node.state == expected)
+        }
+        #expect(node.state.attachments == [1: true] && node.state.devices.map(\.isReadOnly) == [true])
+        #expect(!node.state.needsReplay && node.state.content == .fileSystem(.ext4, size: 1))
+    }
+
     @Test func rawUseWaitsForAnInterruptedFormat() async throws {
         let kubelet = Kubelet(kind: "block")
         kubelet.node.state.isToolRunning = true

@@ -11,6 +11,7 @@ struct Kubelet {
     var mode = AccessMode.singleNodeMultiWriter
     var attachment = 1
     var flags: [String] = []
+    var attributes: [String: String] = [:]
 
     private var context: [String: String] { ["attachment": "\(attachment)"] }
     private var capability: VolumeCapability {
@@ -20,7 +21,9 @@ struct Kubelet {
 
     func stage(at path: String = "/stage") async throws {
         try await node.service.stageVolume(
-            .init(volumeID: FakeNode.id, publishContext: context, stagingPath: path, capability: capability))
+            .init(
+                volumeID: FakeNode.id, publishContext: context, stagingPath: path, capability: capability,
+                volumeContext: attributes))
     }
 
     func publish(at path: String = "/pod", isReadOnly: Bool = false) async throws {

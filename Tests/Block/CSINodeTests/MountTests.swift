@@ -14,6 +14,16 @@ import Testing
         #expect(throws: RPCError.self) { try MountFlags(Array(repeating: "discard", count: 600)) }
     }
 
+    @Test func optionsOfTheClassJoinOurs() {
+        func line(_ type: VolumeFileSystem, _ options: String, isBlank: Bool = false) -> String {
+            FormatCommand(type, options: options, isBlank: isBlank).words.joined(separator: " ")
+        }
+        let ext4 = "mkfs.ext4 -q -F -m 0 -E nodiscard,lazy_journal_init=1"
+        #expect(line(.ext4, "", isBlank: true) == ext4 + ",assume_storage_prezeroed=1 -T default")
+        #expect(line(.ext4, " -E stride=4  -T news -Ediscard") == ext4 + ",stride=4,discard -T news")
+        #expect(line(.xfs, "-m reflink=0") == "mkfs.xfs -q -f -K -m reflink=0")
+    }
+
     @Test func mountsLeadToTheirDevices() {
         let table = #"""
             40 1 43:64 / /a\040b\134040 rw,noatime shared:1 master:2 - ext4 /dev/nbd1 ro

@@ -6,7 +6,7 @@ import KernelMapping
 import Testing
 
 @Suite struct VolumeNodeTests {
-    @Test(arguments: [FakeNode.Content.empty, .foreign, .fileSystem(.xfs, size: 1)])
+    @Test(arguments: [FakeNode.Content.empty, .foreign])
     func volumeWithoutTheMarkIsNeverFormatted(content: FakeNode.Content) async {
         let kubelet = Kubelet()
         (kubelet.node.state.isMarked, kubelet.node.state.content) = (false, content)
@@ -30,6 +30,41 @@ import Testing
         #expect(state.content == .fileSystem(.ext4, size: isReadOnly ? 1 : state.size))
         #expect(Set(state.devices.map(\.isReadOnly) + state.mounts.map(\.isReadOnly)) == [isReadOnly])
         #expect(await status { try await kubelet.expand(to: 1) } == (isReadOnly ? .invalidArgument : nil))
+    }
+
+    @Test func volumeIsMountedWithItsOwnFileSystem() async throws {
+        let kubelet = Kubelet(kind: "ext4")
+        (kubelet.node.state.isMarked, kubelet.node.state.content) = (false, .fileSystem(.xfs, size: 1))
+        for _ in 0..<2 { try await kubelet.stage() }
+        try await kubelet.publish()
+        #expect(kubelet.node.state.mounts.map(\.fileSystem) == [.xfs, .xfs])
+        #expect(kubelet.node.state.content == .fileSystem(.xfs, size: kubelet.node.state.size))
+    }
+
+    @Test(arguments: ["norecovery", "noatime,noload"]) func journalIsNeverSkipped(option: String) async throws {
+        var kubelet = Kubelet(flags: [option])
+        #expect(await status { try await kubelet.stage() } == .invalidArgument)
+        #expect(kubelet.isClean && kubelet.node.state.content == .empty)
+        (kubelet.node.state.isMarked, kubelet.node.state.content) = (false, .fileSystem(.ext4, size: 1))
+        (kubelet.mode, kubelet.node.state.needsReplay) = (.multiNodeReaderOnly, true)
+        #expect(await status { try await kubelet.stage() } == .failedPrecondition)
+        kubelet.node.state.replayer = 1
+        try await kubelet.stage()
+        #expect(!kubelet.node.state.needsReplay)
+    }
+
+    @Test func volumeStaysNewIfMkfsMakesNothing() async {
+        let kubelet = Kubelet(attributes: ["mkfsOptions": "-n"])
+        #expect(await status { try await kubelet.stage() } == .invalidArgument)
+        #expect(kubelet.node.state.isMarked && kubelet.isClean)
+    }
+
+    @Test func copyOfTheMountDoesNotKeepTheDevice() async throws {
+        let kubelet = Kubelet()
+        try await kubelet.stage()
+        kubelet.node.state.hasMountCopy = true
+        try await kubelet.unstage()
+        #expect(kubelet.isClean)
     }
 
     @Test func expansionWaitsForTheDevice() async throws {
@@ -80,7 +115,7 @@ import Testing
         #expect(await status { try await kubelet.stage(at: "relative") } == .invalidArgument)
         #expect(await status { try await kubelet.unstage() } == .failedPrecondition)
         #expect(await status { try await kubelet.stats(at: "relative") } == .notFound)
-        for other in Kubelet.kinds where other != kind {
+        for other in Kubelet.kinds where (other == "block") != (kind == "block") {
             kubelet.kind = other
             #expect(await status { try await kubelet.stage() } == .alreadyExists)
         }

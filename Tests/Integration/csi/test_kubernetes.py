@@ -1,6 +1,7 @@
 """The manual's page, with the real manifest, image and sidecars in a real Kubernetes."""
 
 import json
+import time
 from pathlib import Path
 
 import pytest
@@ -64,7 +65,7 @@ def test_rights_are_limited(site):
         "auth", "can-i", "-n", "nacre-csi", "--as=system:serviceaccount:nacre-csi:controller"
     )
     assert may("create", "persistentvolumes") == "yes\n"
-    for request in "get secrets", "list pods", "create pods", "patch nodes", "delete persistentvolumeclaims":
+    for request in "get secrets", "create pods", "patch nodes", "delete persistentvolumeclaims":
         assert may.attempt(*request.split()).stdout == "no\n"
 
 
@@ -102,7 +103,14 @@ def test_pod_writes_while_its_volume_grows_and_its_plugin_is_replaced(site):
 
     grow(500)
     former = site.wait_for_plugin(site.first)
-    site.api.delete(former, "-n", "nacre-csi")
+    kubectl = site.api.kubectl.extended("-n", "nacre-csi")
+    kubectl("set", "image", "daemonset/node", "*=localhost/missing:1")
+    wait("the image is missing", lambda: "ImagePull" in kubectl("get", "pods"))
+    writer.wait_for_progress()
+    assert kubectl("get", former, "-o", "jsonpath={.metadata.deletionTimestamp}") == ""
+    kubectl("set", "image", "daemonset/node", f"*={site.images.nacre}")
+    kubectl("rollout", "restart", "daemonset/node")
+    wait("the former pod has ended", lambda: former not in kubectl("get", "pods", "-o", "name"))
     assert site.wait_for_plugin(site.first) != former
     writer.wait_for_progress()
     grow(800)
@@ -145,17 +153,68 @@ def test_image_runs_a_trial_cluster(site):
     node.sh("ctr -n k8s.io task rm --force trial", "ctr -n k8s.io container rm trial")
 
 
+@pytest.fixture
+def quota(site):
+    command = site.storage.nacre.extended("osd", "pool", "set-quota", "rbd", "max_bytes")
+    yield command
+    command(0)
+
+
+def test_claim_that_fills_its_pool_is_restarted_and_deleted(site, quota):
+    site.api.apply(claim("data"), writers())
+    old = Writer(site, site.first)
+    quota("64K")
+    wait("an event tells why writes wait", lambda: "quota" in site.api.kubectl("events", "--for=pvc/data"))
+    written = old.written()
+    site.api.delete("replicaset/writer", "--cascade=foreground")
+    site.api.apply(writers())
+    new = Writer(site, site.first)
+    new.verify(written)
+
+    # Its cache has more than the reserve takes, so the controller fences it.
+    script = "dd if=/dev/zero of=/data/large bs=1M count=100 conv=fsync >/dev/null 2>&1 & sleep 1"
+    site.run_in(new.name, script)
+    wait("the cache is filled", lambda: int(site.run_in(new.name, "stat -c %s /data/large")) > 80 << 20)
+    written += new.written()
+    site.api.delete("replicaset/writer", "--cascade=foreground")
+    assert "Fenced" in site.api.kubectl("events", "--for=pvc/data")
+    site.api.apply(writers())
+    Writer(site, site.first).verify(written)
+    site.remove_workloads()
+
+
+def test_claim_is_bound_again_to_its_restored_backup(site):
+    nacre = site.storage.nacre
+    site.api.apply(storage_class("xfs", {"csi.storage.k8s.io/fstype": "xfs"}, volumeBindingMode="WaitForFirstConsumer"))
+    site.api.apply(claim("data", storageClassName="xfs"), pod("first", ["data"]))
+    site.run_in("first", "echo original >/data/file; sync -f /data")
+    image = site.image_of("data")
+    assert site.rbd.json("info", image)["claim"] == "default/data"
+    wait("the class is recorded", lambda: site.rbd("image-meta", "get", image, "csi.nacre/storage-class"))
+    (site.workspace / "backups").mkdir()
+    nacre("backup", "target", "add", "vault", site.workspace / "backups")
+    nacre("backup", "create", image, "--to", "vault")
+    site.remove_workloads()
+
+    (backup,) = nacre.json("backup", "ls", "vault")
+    assert backup["claim"] == "default/data"
+    nacre("backup", "restore", "vault", backup["image"])
+    for _ in range(2):
+        site.shell(Page(PAGE).line("Claims and their images", "csi bind"))
+    site.api.apply(pod("second", ["data"]))
+    assert site.run_in("second", "cat /data/file") == "original\n"
+    assert site.api.get("pvc/data")["spec"]["storageClassName"] == "xfs"
+    site.api.kubectl("patch", "pv", site.image_of("data"), "-p", '{"spec": {"persistentVolumeReclaimPolicy": "Delete"}}')
+
+
 def test_node_that_was_cut_off_cannot_write_after_its_pod_has_moved(site):
     lost = site.first
     site.api.apply(claim("data"), writers())
     old, image = Writer(site, lost), site.image_of("data")
     site.wait_for_plugin(site.second)
-    ((taint, untaint),) = Page(PAGE, {"NODE": lost.name}).blocks("A lost node")
 
     old.wait_for_progress()
     lost.disconnect()
-    lost.wait_for_readiness("Unknown")
-    site.shell(taint)
     new = Writer(site, site.second)
     assert [each["holder"] for each in site.rbd.json("attachment", "ls", image)] == [site.second.name]
     assert "failed" not in old.output()
@@ -170,7 +229,7 @@ def test_node_that_was_cut_off_cannot_write_after_its_pod_has_moved(site):
     lost.run("ip", "route", "del", "blackhole", site.api.host.address)
     lost.wait_for_readiness("True")
     lost.wait_until_without_devices()
-    site.shell(untaint)
+    assert "out-of-service" not in site.api.kubectl("get", "nodes", "-o", "yaml")
     new.stop()
     new.verify(written + new.written())
     check_file_system(site, image)
@@ -199,3 +258,21 @@ def test_two_nodes_share_a_raw_volume_and_read_an_existing_image(site):
         assert site.run_in(reader, "cat /old/file; ! touch /old/other") == "existing\n"
     site.api.delete(*(f"pod/{name}" for name in names), "pvc/old", "pv/existing")
     site.rbd("rm", "existing")
+
+
+def test_pod_moves_by_itself_when_its_node_loses_power(site):
+    lost = site.second
+    site.api.kubectl("cordon", site.first.name)
+    site.api.apply(claim("data"), writers(), pod("stateless"))
+    old, image = Writer(site, lost), site.image_of("data")
+    site.api.kubectl("uncordon", site.first.name)
+    written, start = old.written(), time.monotonic()
+    site.cut_power(lost)
+    new = Writer(site, site.first)
+    (site.workspace.logs / "failover.log").write_text(f"{time.monotonic() - start:.0f} s until three writes\n")
+    assert "NodeLost" in site.api.kubectl("events", "--for=pvc/data")
+    assert "deletionTimestamp" not in site.api.get("pod/stateless")["metadata"]
+    site.api.delete("pod/stateless", "--force")
+    new.stop()
+    new.verify(written + new.written())
+    check_file_system(site, image)

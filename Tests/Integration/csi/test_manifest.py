@@ -51,10 +51,15 @@ def test_key_works_only_in_its_place(host, workspace):
 
 def test_options_reach_the_objects(host):
     images = ("--image", "example.test:5000/nacre:1", "--sidecar-registry", "example.test:5000")
-    objects = manifest(host, *images, "--kubelet-dir", "/data/kubelet", "--instance", "no", "--no-snapshots")
+    assert "failover" not in str(manifest(host))
+    more = ("--image-pull-secret", "login", "--failover-after", "1m")
+    objects = manifest(host, *images, *more, "--kubelet-dir", "/data/kubelet", "--instance", "no", "--no-snapshots")
     assert objects["StorageClass"]["metadata"]["name"] == "no"
     assert objects["StorageClass"]["provisioner"] == objects["CSIDriver"]["metadata"]["name"] == "csi.no"
     assert all(each["image"].startswith("example.test:5000/") for each in containers(objects))
+    for kind in "Deployment", "DaemonSet":
+        assert objects[kind]["spec"]["template"]["spec"]["imagePullSecrets"] == [{"name": "login"}]
+    assert "--failover-after=1m" in containers(objects)[0]["args"]
     for default in "/var/lib/kubelet", "csi.nacre", "nacre-csi", "csi-snapshotter", "VolumeSnapshotClass":
         assert default not in str(objects)
 
@@ -76,6 +81,8 @@ def test_bad_options_are_refused_before_a_key_is_made(host):
     bad = {
         "--instance": ("", "Big", "a.b", "1a", "a-", "a" * 25),
         "--image": ('a"b', "a\nb"),
+        "--image-pull-secret": ('a"b',),
+        "--failover-after": ("soon", "1m\n"),
         "--sidecar-registry": ("example.test/",),
         "--kubelet-dir": ("kubelet", "/a/../b", "/" + "a" * 80),
         "--pool": ("rbd, allow *", "rbd/" + "a" * 41),

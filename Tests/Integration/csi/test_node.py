@@ -111,9 +111,7 @@ def test_clones_are_mounted_beside_their_source(node, kind):
     assert larger.usage()["total"] > 500 * MIB
 
     dirty = Volume(node, "dirty", kind, mode="MULTI_NODE_READER_ONLY", volume_content_source=source)
-    assert "norecovery" in refused("FAILED_PRECONDITION", dirty.stage)
-    dirty.capability = capability(kind, "MULTI_NODE_READER_ONLY", ["norecovery"])
-    dirty.set_up()
+    node.sh(verify(dirty.set_up()))
     volume.tear_down()
     clean = Volume(node, "clean", kind, mode="MULTI_NODE_READER_ONLY", volume_content_source=source).set_up()
     node.sh(verify(clean))
@@ -122,14 +120,70 @@ def test_clones_are_mounted_beside_their_source(node, kind):
         each.tear_down()
 
 
+@pytest.mark.parametrize("kind", FILE_SYSTEMS)
+def test_reader_of_a_restore_has_every_synced_file(node, kind):
+    volume = Volume(node, "source", kind).set_up()
+    node.sh(f"for n in $(seq 20); do dd if=/data of={volume.path}/$n bs=64k conv=fsync; done")
+    snapshot = node.call("CreateSnapshot", source_volume_id=volume.id, name=volume.name)["snapshot"]["snapshot_id"]
+    source = {"snapshot": {"snapshot_id": snapshot}}
+    # The class names the other file system, and has an option that would skip the journal.
+    (other,) = set(FILE_SYSTEMS) - {kind}
+    node.load_xfs()
+    reader = Volume(node, "reader", other, mode="MULTI_NODE_READER_ONLY", volume_content_source=source)
+    reader.capability = capability(other, "MULTI_NODE_READER_ONLY", ["norecovery"])
+    second = {"volume_id": reader.id, "node_id": "second", "volume_capability": reader.capability}
+    assert "replays the journal" in refused("UNAVAILABLE", lambda: node.call("ControllerPublishVolume", **second))
+    node.sh(f"for n in $(seq 20); do cmp /data {reader.set_up().path}/$n; done")
+    assert "Read-only" in node.fails(write(reader))
+    node.call("ControllerPublishVolume", **second)
+    assert [each["read_only"] for each in node.rbd.json("attachment", "ls", reader.name)] == [True, True]
+
+    writer = Volume(node, "writer", kind, volume_content_source=source)
+    writer.capability = capability(kind, "SINGLE_NODE_MULTI_WRITER", ["norecovery"])
+    assert "lose data" in refused("INVALID_ARGUMENT", writer.stage)
+    for each in reader, volume:
+        each.tear_down()
+
+
+@pytest.mark.parametrize(("kind", "options"), [("ext4", "-L mine -E stride=4"), ("xfs", "-L mine")])
+def test_new_volume_has_the_options_of_its_class_and_takes_little_space(node, kind, options):
+    volume = Volume(node, "a", kind, 2048 * MIB, parameters={"mkfsOptions": options}).set_up()
+    (device,) = node.devices()
+    assert "mine" in node.sh(f"head -c 2048 /dev/{device} | strings")
+    if kind == "ext4":
+        wait_until("no thread zeroes the inode tables", lambda: "ext4lazyinit" not in node.sh("cat /proc/[0-9]*/comm"))
+    node.sh(write(volume))
+    volume.tear_down()
+    assert sum(each["length"] for each in node.rbd.json("diff", volume.name)) < 8 * MIB
+    node.sh(verify(volume.set_up()))
+    volume.tear_down()
+
+
+def test_copy_of_the_mount_in_another_pod_does_not_keep_the_volume(node):
+    volume = Volume(node, "a", size=32 * MIB).set_up()
+    pid = node.sh("unshare -m --propagation private sleep 9999 >/dev/null 2>&1 & echo $!")
+    wait_until("the pod has its copy", lambda: node.sh(f"cat /proc/{pid}/comm") == "sleep")
+    volume.tear_down()
+    node.sh(f"kill {pid}")
+
+
+def test_fenced_device_does_not_keep_its_volume(node):
+    volume, other = (Volume(node, "a", "block", 32 * MIB).set_up() for _ in range(2))
+    for each in volume, other:
+        node.sh(write(each))
+    volume.detach()
+    volume.call("DeleteVolume")
+    node.sh(f"{write(other)}; {verify(other)}")
+    for each in volume, other:
+        each.tear_down()
+
+
 def test_volume_with_data_is_not_formatted(node):
     volume = Volume(node, "a", size=32 * MIB).set_up()
     node.sh(write(volume))
     volume.tear_down()
-    node.load_xfs()
-    for wrong in (capability("xfs"), capability(flags=["nonsense"])):
-        volume.capability = wrong
-        refused("FAILED_PRECONDITION", volume.stage)
+    volume.capability = capability(flags=["nonsense"])
+    refused("FAILED_PRECONDITION", volume.stage)
     volume.capability = capability("block")
     node.sh(f"dd if=/dev/zero of={volume.set_up().path} bs=64k count=1 conv=fsync")
     volume.tear_down()
@@ -235,13 +289,18 @@ def test_errors_of_the_file_system_are_a_condition(node):
     expect_io_errors(node)
 
 
-def test_resize2fs_runs_only_if_there_is_room(node):
+def test_growth_runs_only_if_there_is_room_and_may_fail(node):
     node.sh("printf '#!/bin/sh\\necho too old; exit 1\\n' >/override/resize2fs; chmod +x /override/resize2fs")
     try:
         volume = Volume(node, "a", size=32 * MIB).set_up()
         assert "too old" in refused("INTERNAL", lambda: volume.grow(64 * MIB))
+        volume.tear_down()
+        volume.set_up().wait_for_condition("has not grown")
     finally:
         node.sh("rm /override/resize2fs")
+    volume.tear_down()
+    assert volume.set_up().usage()["total"] > 48 * MIB
+
     volume.tear_down()
 
 

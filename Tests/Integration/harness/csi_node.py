@@ -150,7 +150,8 @@ class Volume:
         self.node, self.name, self.capability = node, name, capability(kind, mode)
         self.staging, self.path = f"/kubelet/{name}/stage", f"/kubelet/{name}/pod"
         fields |= {"capacity_range": {"required_bytes": size}, "volume_capabilities": [self.capability]}
-        self.id = node.call("CreateVolume", name=name, **fields)["volume"]["volume_id"]
+        created = node.call("CreateVolume", name=name, **fields)["volume"]
+        self.id, self.attributes = created["volume_id"], created["volume_context"]
         node.sh(f"mkdir -p '{self.staging}'")
         if kind == "xfs":
             node.load_xfs()
@@ -163,7 +164,7 @@ class Volume:
             try:
                 return [self.node.call(method, volume_id=self.id, **fields)]
             except CSIError as error:
-                if error.code in ("UNAVAILABLE", "ABORTED"):
+                if error.code in ("UNAVAILABLE", "ABORTED") or "end the processes" in error.message:
                     raise CommandError(error) from None
                 raise
 
@@ -182,6 +183,7 @@ class Volume:
             "staging_target_path": self.staging,
             "volume_capability": self.capability,
             "publish_context": self.context,
+            "volume_context": self.attributes,
         }
 
     def stage(self):

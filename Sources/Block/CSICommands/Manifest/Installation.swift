@@ -16,6 +16,9 @@ struct Installation: ParsableArguments {
     @Option(help: ArgumentHelp("Where nodes get the images of the sidecars.", valueName: "prefix"))
     var sidecarRegistry = "registry.k8s.io/sig-storage"
 
+    @Option(
+        help: ArgumentHelp("A Secret in the driver's namespace with which nodes pull the images.", valueName: "name"))
+    var imagePullSecret: String?
     @Option(help: ArgumentHelp("The kubelet's directory on the nodes.", valueName: "dir"))
     var kubeletDir = "/var/lib/kubelet"
 
@@ -23,10 +26,12 @@ struct Installation: ParsableArguments {
         help: ArgumentHelp(
             "Names the classes, the driver csi.NAME and its namespace NAME-csi. Each pool or cluster needs another one.",
             valueName: "name"))
-    var instance = "nacre"
+    var instance = Self.defaultInstance
 
     @Flag(help: "Leave out snapshots, for a Kubernetes without the snapshot controller.")
     var noSnapshots = false
+
+    @OptionGroup var failover: FailoverOptions
 
     /// A tag cannot have the plus signs of a version.
     var containerImage: String {
@@ -42,6 +47,7 @@ struct Installation: ParsableArguments {
     /// Not the usual socket, which a gateway of the host may have.
     var gatewaySocket: String { "/run/nacre/\(driver).sock" }
 
+    static let defaultInstance = "nacre"
     private static let instanceBytes = 24
     private static let socketBytes = 107
 
@@ -52,12 +58,11 @@ struct Installation: ParsableArguments {
         try Self.require("--image", containerImage, punctuation: "._-/:@")
         try Self.require("--sidecar-registry", sidecarRegistry, punctuation: "._-/:")
         try Self.require("--kubelet-dir", kubeletDir, punctuation: "._-/")
-        try Self.require("--instance", instance, punctuation: "-", limit: Self.instanceBytes)
-        guard instance == instance.lowercased(), instance.first?.isLetter == true, instance.last != "-" else {
-            throw CommandError(
-                errno: EINVAL, "--instance is '\(instance)': use lower case, begin with a letter, and do not end with -"
-            )
+        if let imagePullSecret {
+            try Self.require("--image-pull-secret", imagePullSecret, punctuation: ".-", limit: 253)
         }
+        try Self.check(instance: instance)
+        _ = try failover.seconds
         guard kubeletDir.hasPrefix("/"), !kubeletDir.split(separator: "/").contains("..") else {
             throw CommandError(errno: EINVAL, "--kubelet-dir is '\(kubeletDir)': give an absolute path without ..")
         }
@@ -65,6 +70,15 @@ struct Installation: ParsableArguments {
             throw CommandError(
                 errno: EINVAL,
                 "the socket \(registrationSocket) is longer than \(Self.socketBytes) bytes: shorten --kubelet-dir or --instance"
+            )
+        }
+    }
+
+    static func check(instance: String) throws(CommandError) {
+        try require("--instance", instance, punctuation: "-", limit: instanceBytes)
+        guard instance == instance.lowercased(), instance.first?.isLetter == true, instance.last != "-" else {
+            throw CommandError(
+                errno: EINVAL, "--instance is '\(instance)': use lower case, begin with a letter, and do not end with -"
             )
         }
     }

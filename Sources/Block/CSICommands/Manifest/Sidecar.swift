@@ -28,7 +28,7 @@ struct Sidecar {
     private static let read = ["get", "list", "watch"]
 
     static let provisioner = Sidecar(
-        name: "csi-provisioner", version: "v6.3.0", options: ["--default-fstype=ext4"],
+        name: "csi-provisioner", version: "v6.3.0", options: ["--default-fstype=ext4", "--extra-create-metadata"],
         rights: [
             .core("persistentvolumes", read + ["create", "patch", "delete"]),
             .core("persistentvolumeclaims", read + ["update"]),

@@ -49,6 +49,16 @@ struct LocalVolume {
     private func topMount(at path: String) -> NodeMount? { allMounts.last { $0.path == path } }
 }
 
+extension VolumeID {
+    /// Nil for a device that is not a volume's.
+    init?(of device: MappedDevice) {
+        guard device.attachment != nil, let identity = ImageIdentity(device.backend.identity),
+            let spec = try? ImageSpec(parsing: device.backend.export)
+        else { return nil }
+        self.init(identity: identity, namespace: spec.place.namespace)
+    }
+}
+
 extension MappedDevice {
     var attachment: UInt64? { backend.claim?.attachment }
 }

@@ -6,6 +6,8 @@ import Glibc
 package struct MountFlags: Hashable, Sendable {
     /// The `MS_` flags.
     package private(set) var bits = 0
+    /// True if an option would skip the journal, and with it the last synced files. No mount gets that option.
+    package private(set) var skipsJournal = false
     private var others: [Substring] = []
 
     private static let accessTimes = MS_NOATIME | MS_RELATIME | MS_STRICTATIME
@@ -29,6 +31,8 @@ package struct MountFlags: Hashable, Sendable {
         for option in text.split(separator: ",") {
             if let change = Self.common[option] {
                 bits = bits & ~change.clear | change.set
+            } else if option == "norecovery" || option == "noload" {
+                skipsJournal = true
             } else {
                 others.append(option)
             }

@@ -9,6 +9,7 @@ struct Staging: Sendable {
     let path: String
     let use: VolumeUse
     let flags: MountFlags
+    let formatOptions: String
 
     init(
         _ volumeID: String, at path: String, _ capability: VolumeCapability, publishContext: [String: String],
@@ -17,6 +18,7 @@ struct Staging: Sendable {
         self.path = path
         use = try VolumeUse(capability)
         try VolumeUse.checkContext(volumeContext)
+        formatOptions = volumeContext[VolumeUse.formatOptionsKey] ?? ""
         switch capability.accessType {
         case .block: flags = try MountFlags([])
         case .mount(let options):

@@ -19,6 +19,21 @@ package struct VolumeNode: NodeService {
 
     package var capabilities: [NodeCapability] { NodeCapability.allCases }
 
+    /// Lets processes end that were killed while they wait for a full pool. The kubelet sends no call before that.
+    package func releaseKilledProcesses() async {
+        for device in await host.devices.usedByKilledProcesses() {
+            guard let id = VolumeID(of: device),
+                await host.devices.state(of: device, timeout: NodeLimits.statisticsTimeout) == .waitingForSpace
+            else { continue }
+            await SpaceWatch(host: host, id: id).openReserve(of: device)
+        }
+    }
+
+    /// Does the background work until the task is cancelled.
+    package func run() async {
+        while (try? await Task.sleep(for: NodeLimits.processScanInterval)) != nil { await releaseKilledProcesses() }
+    }
+
     package func stageVolume(_ request: NodeStageVolumeRequest) async throws {
         let staging = try Staging(
             request.volumeID, at: try await resolve(request.stagingPath), request.capability,
@@ -28,7 +43,7 @@ package struct VolumeNode: NodeService {
 
     package func unstageVolume(_ request: NodeUnstageVolumeRequest) async throws {
         let (id, path) = (try VolumeID(existing: request.volumeID), try await resolve(request.stagingPath))
-        try await locks.with("\(id)", path) { try await VolumeStager(host: host).unstage(id, at: path) }
+        _ = try await locks.with("\(id)", path) { try await VolumeUnstager(host: host).unstage(id, at: path) }
     }
 
     package func publishVolume(_ request: NodePublishVolumeRequest) async throws {
@@ -58,7 +73,8 @@ package struct VolumeNode: NodeService {
     package func expandVolume(_ request: NodeExpandVolumeRequest) async throws -> Int64 {
         let id = try VolumeID(existing: request.volumeID)
         _ = try request.capability.map { try VolumeUse($0) }
-        return try await locks.with("\(id)") {
+        // A growth that waits must not keep pods from starting or ending.
+        return try await locks.with("the size of \(id)") {
             let (mount, device) = try await locate(id, at: request.volumePath, stagedAt: request.stagingPath)
             let (size, range) = (try await host.volumes.size(of: id), request.capacityRange)
             guard range.requiredBytes <= size, range.limitBytes == 0 || size <= range.limitBytes else {
@@ -91,7 +107,11 @@ package struct VolumeNode: NodeService {
         }
         let fault: String? =
             switch await host.devices.state(of: device, timeout: NodeLimits.statisticsTimeout) {
-            case .served: statistics.fault?.rawValue
+            case .served:
+                statistics.fault?.rawValue
+                    ?? host.tools.growthFailure(of: device).map { "the file system has not grown to its volume: \($0)" }
+            case .waitingForSpace:
+                "writes wait, because the pool is full or has reached its quota: delete data, or give it more space"
             case .detached: "the volume was detached from this node, so its writes fail: delete the pod"
             case .waiting(let reason): "\(device.path) waits for its gateway: \(reason)"
             }

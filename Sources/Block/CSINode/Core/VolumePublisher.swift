@@ -37,12 +37,29 @@ struct VolumePublisher: Sendable {
             try? await host.mounts.removeMountPoint(target)
             throw error
         }
+        // The kubelet may change the owners of all files, and the pod may delete some to free space.
+        if !flags.isReadOnly { await SpaceWatch(host: host, id: staging.id).openReserve(of: staged) }
     }
 
     func unpublish(_ id: VolumeID, at target: String) async throws {
         let local = try host.find(id)
         guard !local.isTaken(target) else { return }
-        if local.isMountPoint(target) { try await host.mounts.unmount(target) }
+        if local.isMountPoint(target) { try await unmount(target, of: id, local) }
         try await host.mounts.removeMountPoint(target)
+    }
+
+    /// A process that waits for its writes keeps the target busy.
+    private func unmount(_ target: String, of id: VolumeID, _ local: LocalVolume) async throws {
+        guard let (mount, device) = local.mount(at: target) else { return try await host.mounts.unmount(target) }
+        // A file system is also mounted at its staging path.
+        let isLastPod = local.mounts(of: [device]).count == (mount.fileSystem == nil ? 1 : 2)
+        let end = await SpaceWatch(host: host, id: id).perform(on: [device], mayAbort: isLastPod) {
+            try await host.mounts.unmount(target)
+        }
+        if end.wasAborted {
+            try await VolumeUnstager(host: host).unmount([device], of: id)
+        } else {
+            try end.result.get()
+        }
     }
 }

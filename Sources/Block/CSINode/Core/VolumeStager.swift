@@ -19,21 +19,23 @@ struct VolumeStager: Sendable {
         } catch let failure as RPCError
             where failure.code != .alreadyExists && !Self.uncertainCodes.contains(failure.code)
         {
-            do { try await unstage(staging.id, at: staging.path, upTo: staging.attachment) } catch {
+            do {
+                try await VolumeUnstager(host: host).unstage(staging.id, at: staging.path, upTo: staging.attachment)
+            } catch {
                 throw RPCError(.unavailable, failure.message)
             }
             throw failure
         }
     }
 
-    /// A clone may be larger than its source. The kernel does not grow a file system that has errors. Its data stays
-    /// available, and its condition tells.
+    /// A clone may be larger than its source. If it cannot grow, its data stays available, and its condition tells.
     private func grow(on device: MappedDevice, _ staging: Staging) async throws {
-        guard let type = staging.use.fileSystem, !device.isReadOnly, !staging.flags.isReadOnly else { return }
-        do { try await host.tools.grow(type, on: device, mountedAt: staging.path) } catch {
-            guard await host.mounts.statistics(of: device, mountedAt: staging.path).fault == .errors else {
-                throw error
-            }
+        let local = try host.find(staging.id)
+        guard let mount = local.mount(at: staging.path)?.mount, let type = mount.fileSystem, !mount.isReadOnly else {
+            return
+        }
+        try await start(device, staging, mayAbort: local.mounts(of: [device]).count == 1) {
+            try? await host.tools.grow(type, on: device, mountedAt: staging.path)
         }
     }
 
@@ -44,18 +46,62 @@ struct VolumeStager: Sendable {
             throw RPCError(
                 .failedPrecondition, "volume \(id) has no attachment \(attachment): attach it to this node again")
         }
-        let isReadOnly = volume.isReadOnly || staging.use.isReadOnly
+        let isReadOnly = volume.isReadOnly || volume.mustReplay || staging.use.isReadOnly
         let flags = staging.flags.readOnly(if: isReadOnly)
         try requireCompatible(staging, flags)
         if volume.isUnformatted, isReadOnly, staging.use.fileSystem != nil {
             throw RPCError(.failedPrecondition, "volume \(id) has no file system yet: mount it for writing first")
         }
+        if flags.skipsJournal, !isReadOnly {
+            throw RPCError(
+                .invalidArgument,
+                "the mount options norecovery and noload lose data: remove them from the PersistentVolume and its class"
+            )
+        }
         try await dropFormerAttachments(staging)
+        if volume.mustReplay { try await replayJournal(of: volume, staging) }
         if let staged = try host.find(id).mount(at: staging.path) { return (volume, staged.device) }
         let device = try await device(for: staging, volume, isReadOnly: isReadOnly)
-        if volume.isUnformatted, !isReadOnly { try await beginUse(of: device, staging) }
-        if let type = staging.use.fileSystem { try await host.mounts.mount(device, as: type, at: staging.path, flags) }
+        if volume.isUnformatted, !isReadOnly { try await beginUse(of: volume, on: device, staging) }
+        try await mount(device, staging, flags)
         return (volume, device)
+    }
+
+    /// Mounts the file system that the volume has, whichever the call names.
+    private func mount(_ device: MappedDevice, _ staging: Staging, _ flags: MountFlags) async throws {
+        guard let wanted = staging.use.fileSystem else { return }
+        let type = try await host.tools.fileSystem(on: device) ?? wanted
+        try await start(device, staging) { try await host.mounts.mount(device, as: type, at: staging.path, flags) }
+    }
+
+    /// On a writable device, even a read-only mount replays the journal.
+    private func replayJournal(of volume: AttachedVolume, _ staging: Staging) async throws {
+        guard staging.use.fileSystem != nil else {
+            throw RPCError(.failedPrecondition, "volume \(staging.id) was attached as a file system: attach it again")
+        }
+        let unstager = VolumeUnstager(host: host)
+        try await unstager.unstage(staging.id, at: staging.path)
+        let device = try await device(for: staging, volume, isReadOnly: false)
+        try await mount(device, staging, staging.flags.readOnly(if: true))
+        if try await unstager.unstage(staging.id, at: staging.path) { throw await noSpace(for: staging.id) }
+        try await host.volumes.markReplayed(staging.id, as: staging.attachment)
+    }
+
+    /// Runs a step that writes to the device.
+    private func start(
+        _ device: MappedDevice, _ staging: Staging, mayAbort: Bool = true, _ step: () async throws -> Void
+    )
+        async throws
+    {
+        let end = await SpaceWatch(host: host, id: staging.id).perform(on: [device], mayAbort: mayAbort, step)
+        guard end.wasAborted else { return try end.result.get() }
+        try await VolumeUnstager(host: host).unmount([device], of: staging.id)
+        throw await noSpace(for: staging.id)
+    }
+
+    private func noSpace(for id: VolumeID) async -> RPCError {
+        let reason = await SpaceWatch(host: host, id: id).fullPool()?.reason ?? "its pool was full: try again"
+        return RPCError(.resourceExhausted, "volume \(id) has no space to start, because \(reason)")
     }
 
     /// Finds or maps a device of the attachment.
@@ -70,7 +116,7 @@ struct VolumeStager: Sendable {
         let local = try host.find(staging.id)
         try local.requireNotTaken(staging.path)
         for mount in local.mounts(of: local.devices(of: staging.attachment))
-        where mount.fileSystem != staging.use.fileSystem
+        where (mount.fileSystem == nil) != (staging.use.fileSystem == nil)
             || mount.path == staging.path && mount.isReadOnly != flags.isReadOnly
         {
             throw RPCError(
@@ -78,12 +124,16 @@ struct VolumeStager: Sendable {
         }
     }
 
-    private func beginUse(of device: MappedDevice, _ staging: Staging) async throws {
+    private func beginUse(of volume: AttachedVolume, on device: MappedDevice, _ staging: Staging) async throws {
         // The `mkfs` of a driver that was killed may still run.
-        try await host.tools.waitUntilIdle(device)
+        try await start(device, staging) { try await host.tools.waitUntilIdle(device) }
         if let type = staging.use.fileSystem, try await host.volumes.beginFormatting(staging.id, as: staging.attachment)
         {
-            try await host.tools.format(device, as: type)
+            let command = FormatCommand(type, options: staging.formatOptions, isBlank: volume.isBlank)
+            try await start(device, staging) { try await host.tools.format(device, command) }
+            guard try await host.tools.fileSystem(on: device) == type else {
+                throw RPCError(.invalidArgument, "mkfs has made no file system: correct the class's mkfsOptions")
+            }
         }
         try await host.volumes.markUsed(staging.id, as: staging.attachment)
     }
@@ -97,36 +147,5 @@ struct VolumeStager: Sendable {
             if paths.contains(staging.path) { try await host.mounts.unmount(staging.path) }
             if paths.allSatisfy({ $0 == staging.path }) { try? await host.devices.unmap(device) }
         }
-    }
-
-    /// Removes the mount and the devices of the attachments up to `last`.
-    func unstage(_ id: VolumeID, at path: String, upTo last: UInt64 = .max) async throws {
-        let local = try host.find(id)
-        let devices = local.devices.filter { $0.attachment ?? 0 <= last }
-        // A mount of a device's file would lead to the next volume that gets this device.
-        if let other = local.mounts(of: devices).first(where: { $0.path != path || local.isTaken(path) }) {
-            throw RPCError(.failedPrecondition, "volume \(id) is still in use at \(other.path): unpublish it first")
-        }
-        for device in devices {
-            let isAbandoned = try await isAbandoned(device, id)
-            if isAbandoned { try await host.devices.abort(device) }
-            for mount in local.mounts(of: [device]) { try await host.mounts.unmount(mount.path) }
-            if !isAbandoned { try await host.devices.unmap(device) }
-        }
-    }
-
-    /// True if the device waits in vain, because its volume was detached or deleted. Throws if it waits with writes that
-    /// may still succeed. In both cases, unmounting would block.
-    private func isAbandoned(_ device: MappedDevice, _ id: VolumeID) async throws -> Bool {
-        guard case .waiting(let reason) = await host.devices.state(of: device, timeout: NodeLimits.gatewayTimeout)
-        else {
-            return false
-        }
-        do {
-            guard try await host.volumes.attached(id, as: device.attachment ?? 0) != nil else { return true }
-        } catch let error as RPCError where error.code == .notFound {
-            return true
-        }
-        throw RPCError(.unavailable, "\(device.path) waits for its gateway: \(reason)")
     }
 }

@@ -30,11 +30,11 @@ struct KernelDevices: NodeDevices {
     func unmap(_ device: MappedDevice) async throws {
         try await perform {
             let poller = Poller(every: NodeLimits.pollInterval, timeout: NodeLimits.busyTimeout)
-            while let user = DeviceUsers.user(of: device.number) {
+            while table.current(device) != nil, let user = DeviceUsers.user(of: device.number) {
                 if poller.blockUntilNextAttempt() { continue }
                 throw RPCError(.failedPrecondition, "\(device.path) is in use: it is \(user). End that first")
             }
-            try DeviceMapper.unmap(device, isForced: true)
+            if table.current(device) != nil { try DeviceMapper.unmap(device, isForced: true) }
             // The next staging must not find a device that is about to disappear.
             while table.current(device) != nil {
                 if poller.blockUntilNextAttempt() { continue }
@@ -52,10 +52,32 @@ struct KernelDevices: NodeDevices {
             let export = try await onOwnThread {
                 try DeviceMapper.describe(device, milliseconds: Int(timeout / .milliseconds(1)))
             }
-            return export.isDetached ? .detached : .served
+            return export.isDetached ? .detached : export.waitsForSpace ? .waitingForSpace : .served
         } catch {
             return .waiting(reason: "\(error)")
         }
+    }
+
+    func waitUntilShortOfSpace(_ device: MappedDevice) async -> Bool {
+        while (try? await Task.sleep(for: NodeLimits.spaceInterval)) != nil {
+            if await state(of: device, timeout: NodeLimits.statisticsTimeout) == .waitingForSpace { return true }
+        }
+        return false
+    }
+
+    func openReserve(of device: MappedDevice) async -> Bool? {
+        var asking = device
+        asking.backend.claim?.opensReserve = true
+        let milliseconds = Int(NodeLimits.statisticsTimeout / .milliseconds(1))
+        let export = try? await onOwnThread { [asking] in try DeviceMapper.describe(asking, milliseconds: milliseconds)
+        }
+        return export.flatMap { $0.hasReserve || $0.waitsForSpace ? $0.hasReserve : nil }
+    }
+
+    func usedByKilledProcesses() async -> [MappedDevice] {
+        let numbers = Set(
+            ((try? await onOwnThread { MountEntry.ofKilledProcesses() }) ?? []).compactMap { NodeMount($0).device })
+        return numbers.isEmpty ? [] : all().filter { numbers.contains($0.number) }
     }
 
     func waitForSize(_ size: UInt64, of device: MappedDevice) async throws {

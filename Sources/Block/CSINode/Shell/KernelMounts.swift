@@ -47,7 +47,7 @@ struct KernelMounts: NodeMounts {
         case EINVAL, EUCLEAN, EBADMSG:
             "a mount option is wrong, or it has no intact file system of this type, and only new volumes are "
                 + "formatted: see the kernel's log"
-        case EROFS: "its journal must be replayed: mount it for writing once, or add the mount option norecovery"
+        case EROFS: "its journal must be replayed: detach its readers, and mount it for writing once"
         case ENODEV: "the kernel lacks this file system: load its module"
         case ENOENT, ENOTDIR:
             "the directory or the device's file is missing: create the directory, and use the host's /dev"
@@ -74,6 +74,17 @@ struct KernelMounts: NodeMounts {
         let failure = try await onOwnThread { retrying(while: EBUSY) { umount2(path, Int32(UMOUNT_NOFOLLOW)) } }
         if failure == EBUSY { throw RPCError(.failedPrecondition, "\(path) is in use: end the processes that use it") }
         if failure != 0 { throw RPCError.system(failure, "cannot unmount \(path)") }
+    }
+
+    /// The kernel ends them when their directory is removed. A directory with files stays as it is.
+    func unmountCopies(at path: String) async throws {
+        try await onOwnThread {
+            var status = stat()
+            guard lstat(path, &status) == 0, rmdir(path) == 0 else { return }
+            guard mkdir(path, status.st_mode & 0o7777) == 0 || errno == EEXIST else {
+                throw RPCError.system(errno, "cannot create \(path)")
+            }
+        }
     }
 
     func createMountPoint(_ path: String, isDirectory: Bool) async throws {

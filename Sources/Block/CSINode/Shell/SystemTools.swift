@@ -4,23 +4,45 @@ import CommandSupport
 import GRPC
 import Glibc
 import KernelMapping
+import Synchronization
 
 /// Runs the programs of e2fsprogs and xfsprogs.
 ///
 /// Each inherits a locked descriptor of its device. If it outlives the driver, the next driver waits for that lock, and
 /// the kernel does not give the device's number to another volume.
-struct SystemTools: NodeTools {
-    /// A new volume has nothing to discard.
-    func format(_ device: MappedDevice, as type: VolumeFileSystem) async throws {
-        let command =
-            switch type {
-            // Without `-T`, a small volume would get small blocks, and keep them when it grows.
-            case .ext4: ["mkfs.ext4", "-q", "-F", "-T", "default", "-m", "0", "-E", "nodiscard,lazy_journal_init=1"]
-            case .xfs: ["mkfs.xfs", "-q", "-f", "-K"]
-            }
-        try await withLock(on: device) { file in
-            try run(command + [device.path], for: type, holding: file)
+final class SystemTools: NodeTools {
+    private let growthFailures = Mutex<[UInt32: (backend: BackendIdentifier, reason: String)]>([:])
+
+    /// BLKDISCARD
+    private static let discard: UInt = 0x1277
+    private static let discardBytes = 1 << 20
+
+    func format(_ device: MappedDevice, _ command: FormatCommand) async throws {
+        try await withLock(on: device) { [self] file in
+            try run(command.words + [device.path], for: command.type, holding: file)
             guard fsync(file) == 0 else { throw RPCError.system(errno, "cannot format \(device.path)") }
+            if let block = Superblock(file), block.type == .xfs { Self.discardZeros(in: block.xfsLog, of: device) }
+        }
+    }
+
+    /// `mkfs.xfs` writes a log of 64 MiB or more. A discarded range reads as zeros too, and takes no space.
+    private static func discardZeros(in range: Range<Int>, of device: MappedDevice) {
+        let file = open(device.path, O_RDWR | O_CLOEXEC)
+        guard file >= 0 else { return }
+        defer { close(file) }
+        let zeros = [UInt8](repeating: 0, count: discardBytes)
+        var data = zeros
+        for offset in stride(from: range.lowerBound, through: range.upperBound - discardBytes, by: discardBytes)
+        where pread(file, &data, discardBytes, offset) == discardBytes && memcmp(data, zeros, discardBytes) == 0 {
+            var extent = (UInt64(offset), UInt64(discardBytes))
+            guard ioctl(file, discard, &extent) == 0 else { return }
+        }
+    }
+
+    func fileSystem(on device: MappedDevice) async throws -> VolumeFileSystem? {
+        try await withLock(on: device) { file in
+            guard let block = Superblock(file) else { throw RPCError.system(errno, "cannot read \(device.path)") }
+            return block.type
         }
     }
 
@@ -30,26 +52,28 @@ struct SystemTools: NodeTools {
             case .ext4: ["resize2fs", device.path]
             case .xfs: ["xfs_growfs", path]
             }
-        try await withLock(on: device) { file in
-            // resize2fs refuses features that are newer than itself, even if it has nothing to do.
-            if type == .ext4, Self.isFilledByExt4(file) { return }
-            try run(command, for: type, holding: file)
+        do {
+            try await withLock(on: device) { [self] file in
+                // resize2fs refuses features that are newer than itself, even if it has nothing to do.
+                if type == .ext4, Superblock(file)?.isExt4(filling: lseek(file, 0, SEEK_END)) == true { return }
+                try run(command, for: type, holding: file)
+            }
+            growthFailures.withLock { $0[device.number] = nil }
+        } catch let error as RPCError {
+            growthFailures.withLock { $0[device.number] = (device.backend, error.message) }
+            throw error
         }
     }
 
-    private static func isFilledByExt4(_ device: Int32) -> Bool {
-        var words = [UInt32](repeating: 0, count: 256)
-        guard pread(device, &words, 1024, 1024) == 1024 else { return false }
-        func field(_ offset: Int) -> UInt64 { UInt64(words[offset / 4].littleEndian) }
-        // s_feature_incompat, s_blocks_count_lo and _hi, and s_log_block_size of the superblock.
-        let is64Bit = field(0x60) & 0x80 != 0
-        let blocks = field(0x4) | (is64Bit ? field(0x150) << 32 : 0)
-        return blocks == lseek(device, 0, SEEK_END) >> (10 + field(0x18))
+    func growthFailure(of device: MappedDevice) -> String? {
+        growthFailures.withLock { $0[device.number] }.flatMap { $0.backend == device.backend ? $0.reason : nil }
     }
 
     func waitUntilIdle(_ device: MappedDevice) async throws { try await withLock(on: device) { _ in } }
 
-    private func withLock(on device: MappedDevice, _ work: @escaping @Sendable (Int32) throws -> Void) async throws {
+    private func withLock<Output: Sendable>(
+        on device: MappedDevice, _ work: @escaping @Sendable (Int32) throws -> Output
+    ) async throws -> Output {
         try await onOwnThread {
             let file = open(device.path, O_RDONLY | O_CLOEXEC)
             guard file >= 0 else { throw RPCError.system(errno, "cannot open \(device.path) in the host's /dev") }
@@ -60,7 +84,7 @@ struct SystemTools: NodeTools {
             guard DeviceTable().current(device) != nil else {
                 throw RPCError(.aborted, "\(device.path) was unmapped meanwhile: try again")
             }
-            try work(file)
+            return try work(file)
         }
     }
 

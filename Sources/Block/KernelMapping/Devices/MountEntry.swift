@@ -18,6 +18,21 @@ package struct MountEntry: Hashable, Sendable {
         return parse(text)
     }
 
+    /// The mounts of the processes that have got SIGKILL, but are in an uninterruptible wait.
+    package static func ofKilledProcesses(in processes: String = "/proc") -> [MountEntry] {
+        SystemFile.names(in: processes).filter { UInt32($0) != nil }.flatMap { process -> [MountEntry] in
+            let lines = (SystemFile.read("\(processes)/\(process)/status") ?? "").split(separator: "\n")
+            let pending = lines.first { $0.hasPrefix("ShdPnd:\t") }.flatMap { UInt64($0.dropFirst(8), radix: 16) } ?? 0
+            guard pending & 1 << UInt64(SIGKILL - 1) != 0 else { return [] }
+            // The main thread may have ended already.
+            let threads = "\(processes)/\(process)/task"
+            let waiting = SystemFile.names(in: threads).first {
+                SystemFile.read("\(threads)/\($0)/status")?.contains("\nState:\tD") == true
+            }
+            return parse(waiting.flatMap { SystemFile.read("\(threads)/\($0)/mountinfo") } ?? "")
+        }
+    }
+
     package static func parse(_ text: String) -> [MountEntry] {
         text.utf8.split(separator: UInt8(ascii: "\n")).compactMap { line in
             let fields = line.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false).map {

@@ -38,6 +38,11 @@ package struct UnixSocketFile {
         }
     }
 
+    /// True if a server answers at the path.
+    package var isServed: Bool {
+        path.utf8.count <= Limits.unixPathBytes && [0, EAGAIN, EINPROGRESS].contains(probeForServer())
+    }
+
     /// The file of a listening server. Others may remove it, and create their own in its place.
     package struct BoundFile: Sendable {
         private let path: String

@@ -11,7 +11,10 @@ import RBD
 struct CSICommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "csi", abstract: "Provide images as volumes for Kubernetes.",
-        subcommands: [CSIManifestCommand.self, CSIVolumeIDCommand.self, Controller.self, Node.self])
+        subcommands: [
+            CSIManifestCommand.self, CSIListCommand.self, CSIBindCommand.self, CSIVolumeIDCommand.self, Controller.self,
+            Node.self,
+        ])
 
     private static let discussion = """
         The pods of the manifest run this. It prints one line when it is ready. SIGTERM or SIGINT stop it cleanly.
@@ -24,10 +27,23 @@ struct CSICommand: AsyncParsableCommand {
 
         @Option(help: ArgumentHelp("The pool of volumes whose class names none.", valueName: "pool[/namespace]"))
         var pool = PoolSpec.standard.description
+        @Option(
+            help: ArgumentHelp(
+                "The token and ca.crt for Kubernetes. With them, it records claims, and ends pods that a full pool blocks.",
+                valueName: "dir"))
+        var serviceAccount: String?
+        @OptionGroup var failover: FailoverOptions
         @OptionGroup var options: Options
 
         func run() async throws {
-            try await options.run { try await $0.startController(in: PoolSpec(parsing: pool)) }
+            let delay = try failover.seconds.map(Duration.seconds)
+            guard delay == nil || serviceAccount != nil else {
+                throw CommandError(errno: EINVAL, "--failover-after needs access to Kubernetes: give --service-account")
+            }
+            let account = try serviceAccount.map(ServiceAccount.init)
+            try await options.run {
+                try await $0.startController(in: PoolSpec(parsing: pool), account: account, failoverDelay: delay)
+            }
         }
     }
 
@@ -46,6 +62,7 @@ struct CSICommand: AsyncParsableCommand {
         var gateway = GatewayAddress.service.description
         @Option(help: ArgumentHelp("A socket to create in the kubelet's plugins_registry.", valueName: "path"))
         var registrationSocket: String?
+        @Flag(help: "If another driver listens at the sockets, wait until it has ended.") var wait = false
         @OptionGroup var options: Options
 
         func run() async throws {
@@ -58,7 +75,7 @@ struct CSICommand: AsyncParsableCommand {
                     "--gateway '\(gateway)' is invalid: give up to \(GatewayList.limit) absolute paths or HOST:PORT")
             }
             try await options.run {
-                try await $0.startNode(nodeID, gateways: gateways, registration: registrationSocket)
+                try await $0.startNode(nodeID, gateways: gateways, registration: registrationSocket, waits: wait)
             }
         }
     }

@@ -1,5 +1,6 @@
 import CSIController
 import CSINode
+import CSISupervisor
 import CSIVolumes
 import CSIWire
 import ClusterMap
@@ -16,6 +17,7 @@ import Wire
 package struct CSIDaemon: Sendable {
     private static let kind = "csi"
 
+    private let name: String
     private let driver: CSIDriver
     private let socket: String
     private let monitors: [Endpoint]
@@ -30,24 +32,39 @@ package struct CSIDaemon: Sendable {
         guard RPCServer.isAvailable else {
             throw CommandError(errno: ELIBACC, "libnghttp2 is not installed: install the package libnghttp2-14")
         }
-        (self.socket, self.monitors, self.key) = (socket, monitors, key)
+        (self.name, self.socket, self.monitors, self.key) = (name, socket, monitors, key)
         log = { [logger] in logger.notice("\($0)") }
         driver = CSIDriver(name: name, version: Release.name, log: log)
     }
 
-    package func startController(in place: PoolSpec) async throws -> RunningDaemon {
+    /// With an `account`, it also supervises the pods of its volumes.
+    package func startController(in place: PoolSpec, account: ServiceAccount?, failoverDelay: Duration?) async throws
+        -> RunningDaemon
+    {
         let cluster = try await connect()
         let controller = try await VolumeController(cluster: cluster, place: place, log: log)
         return try await serve([(socket, driver.methods(controller: controller))]) {
             await DaemonReporter.withReporting(cluster, kind: Self.kind, name: HostName.current) {
+                let supervision = Task {
+                    guard let account else { return }
+                    var supervisor = Supervisor(
+                        api: KubernetesClient(driver: name) { try await account.send($0, $1, $2) },
+                        volumes: ControlledVolumes(controller, in: cluster), failoverDelay: failoverDelay, log: log)
+                    await supervisor.run()
+                }
                 do { try await controller.run() } catch { fail(error) }
+                supervision.cancel()
             }
             await cluster.shutdown()
         }
     }
 
-    /// The node serves before it has reached the cluster, because pods must be able to end during an outage.
-    package func startNode(_ id: String, gateways: GatewayList, registration: String?) async throws -> RunningDaemon {
+    /// The node serves before it has reached the cluster, because pods must be able to end during an outage. With
+    /// `waits`, it starts when its predecessor has ended.
+    package func startNode(_ id: String, gateways: GatewayList, registration: String?, waits: Bool) async throws
+        -> RunningDaemon
+    {
+        if waits { try await RunningDaemon.waitUntilFree([socket] + (registration.map { [$0] } ?? []), logger) }
         let volumes = DeferredVolumes()
         let node = VolumeNode(name: id, gateways: gateways, volumes: volumes)
         var sockets = [(socket, driver.methods(node: node))]
@@ -60,6 +77,7 @@ package struct CSIDaemon: Sendable {
         return try await serve(sockets) {
             // An attempt to connect cannot be cancelled, and a stop need not wait for it.
             Task { do { volumes.connect(to: ClusterVolumes(try await connect())) } catch { fail(error) } }
+            await node.run()
         }
     }
 

@@ -30,4 +30,10 @@ final class DeferredVolumes: VolumeAccess {
     }
 
     func markUsed(_ id: VolumeID, as attachment: UInt64) async throws { try await volumes.markUsed(id, as: attachment) }
+
+    func markReplayed(_ id: VolumeID, as attachment: UInt64) async throws {
+        try await volumes.markReplayed(id, as: attachment)
+    }
+
+    func fullPool(of id: VolumeID) async throws -> FullPool? { try await volumes.fullPool(of: id) }
 }

@@ -29,9 +29,13 @@ class NativeController:
         for name, content in self._api.get("secret/cluster", "-n", NAMESPACE)["data"].items():
             (self._workspace / name).touch(0o600)
             (self._workspace / name).write_bytes(base64.b64decode(content))
-        self._spawn(self._driver, nacre, "--conf=nacre.conf", "--keyring=keyring").wait_for_output("^ready")
-
         token = self._kubectl("create", "token", self._pod["serviceAccountName"], "--duration=24h").strip()
+        (self._workspace / "token").write_text(token)
+        (self._workspace / "ca.crt").write_text(self._api.certificate.read_text())
+        server = ("env", f"KUBERNETES_SERVICE_HOST={self._api.host.address}", "KUBERNETES_SERVICE_PORT=443")
+        files = ("--conf=nacre.conf", "--keyring=keyring", f"--service-account={self._workspace.path}")
+        self._spawn(self._driver, nacre, *files, prefix=server).wait_for_output("^ready")
+
         (self._workspace / "sidecars.conf").write_text(self._api.configuration(token, self._api.certificate))
         for sidecar in self._sidecars:
             name, version = sidecar["image"].rpartition("/")[2].split(":")
@@ -39,7 +43,7 @@ class NativeController:
             options = ("--kubeconfig=sidecars.conf", f"--leader-election-namespace={NAMESPACE}")
             self._spawn(sidecar, programs / name, *options).wait_for_output("acquired lease")
 
-    def _spawn(self, container, program, *options):
+    def _spawn(self, container, program, *options, prefix=()):
         arguments = (word.replace("=/csi/", f"={self._workspace.path}/") for word in container["args"])
-        self.processes.append(self._api.host.run.spawn(container["name"], program, *arguments, *options))
+        self.processes.append(self._api.host.run.spawn(container["name"], *prefix, program, *arguments, *options))
         return self.processes[-1]

@@ -55,10 +55,15 @@ class Site:
         node.start()
         return node
 
+    def cut_power(self, node):
+        """The node does not return."""
+        node.cut_power()
+        self._nodes.remove(node)
+
     def wait_for_plugin(self, node):
         """Returns the driver's pod on the node, once all its containers run and the kubelet knows it."""
         selection = ("pods", "-n", "nacre-csi", "-l", "app=node", f"--field-selector=spec.nodeName={node.name}")
-        (pod,) = wait("the node has its pod", lambda: self.api.items(*selection))
+        (pod,) = wait("the node has one pod", lambda: len(pods := self.api.items(*selection)) == 1 and pods)
         name = f"pod/{pod['metadata']['name']}"
         self.api.wait_for(name, '.status.conditions[?(@.type=="Ready")].status', "True", "-n", "nacre-csi")
         self.api.wait_for(f"csinode/{node.name}", ".spec.drivers[*].name", "csi.nacre")
