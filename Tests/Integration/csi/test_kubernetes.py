@@ -204,7 +204,9 @@ def test_claim_is_bound_again_to_its_restored_backup(site):
     site.api.apply(pod("second", ["data"]))
     assert site.run_in("second", "cat /data/file") == "original\n"
     assert site.api.get("pvc/data")["spec"]["storageClassName"] == "xfs"
-    site.api.kubectl("patch", "pv", site.image_of("data"), "-p", '{"spec": {"persistentVolumeReclaimPolicy": "Delete"}}')
+    site.api.kubectl(
+        "patch", "pv", site.image_of("data"), "-p", '{"spec": {"persistentVolumeReclaimPolicy": "Delete"}}'
+    )
 
 
 def test_node_that_was_cut_off_cannot_write_after_its_pod_has_moved(site):

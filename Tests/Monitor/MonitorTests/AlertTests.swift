@@ -74,7 +74,7 @@ import Wire
             try network.start("b")
             messages += network.messages(in: 120)
         }
-                let lost = "mon.a has lost the quorum"
+        let lost = "mon.a has lost the quorum"
         #expect(titles(messages) == [lost, "The monitors have a quorum again.", lost])
     }
 

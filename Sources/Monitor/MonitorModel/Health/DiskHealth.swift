@@ -8,7 +8,6 @@ struct DiskHealth {
     private var map: OSDMap { view.map }
     private var records: MonitorRecords { view.records }
 
-
     /// More repairs than this indicate a bad disk.
     private static let repairWarningThreshold: UInt64 = 10
 
