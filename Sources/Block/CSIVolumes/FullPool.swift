@@ -14,7 +14,7 @@ package struct FullPool: Hashable, Sendable {
     package init(reason: String, hasReserve: Bool) { (self.reason, self.hasReserve) = (reason, hasReserve) }
 
     /// Nil if the pool has space.
-    init?(_ pool: Pool, _ space: SpaceReport.Pool) {
+    init?(_ pool: Pool, _ space: SpaceReport.Pool, in map: OSDMap) {
         func isWithin(_ used: UInt64, _ quota: UInt64, _ reserve: UInt64) -> Bool {
             quota == 0 || used - min(used, quota) < max(reserve, quota / 10)
         }
@@ -23,7 +23,10 @@ package struct FullPool: Hashable, Sendable {
                 reason: Self.quotaProblem(of: pool.name),
                 hasReserve: isWithin(space.stats.stored, quota.bytes, Self.reserveBytes)
                     && isWithin(space.stats.objects, quota.objects, Self.reserveObjects))
-        } else if space.stats.maxAvail == 0, space.unreportedPgs == nil {
+        } else if space.stats.maxAvail == 0, space.unreportedPgs == nil,
+            map.placements(of: pool).contains(where: { $0.primary != nil })
+        {
+            // A pool whose OSDs are all down has no available space either.
             self.init(reason: "an OSD of pool '\(pool.name)' is full: add disks, or delete data", hasReserve: true)
         } else {
             return nil

@@ -38,7 +38,7 @@ extension Cluster: VolumeCluster {
         let (report, map) = (try await spaceReport(), try await map())
         var found: [PoolID: FullPool] = [:]
         for space in report.pools {
-            if let pool = map.pool(PoolID(space.id)) { found[pool.id] = FullPool(pool, space) }
+            if let pool = map.pool(PoolID(space.id)) { found[pool.id] = FullPool(pool, space, in: map) }
         }
         return found
     }

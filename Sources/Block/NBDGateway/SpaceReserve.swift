@@ -20,8 +20,9 @@ package struct SpaceReserve {
     }
 
     /// True if a change may use the reserve. The first one that does not fit exhausts it.
-    package mutating func take(_ bytes: UInt64, now: @autoclosure () -> NIODeadline) -> Bool {
+    package mutating func take(_ bytes: @autoclosure () -> UInt64, now: @autoclosure () -> NIODeadline) -> Bool {
         guard left > 0, now() < end else { return false }
+        let bytes = bytes()
         defer { left -= min(left, bytes) }
         return bytes <= left
     }

@@ -37,10 +37,17 @@ final class WaitingWrites {
     func openReserve() -> Bool { reserve.open(now: image.loop.now) }
 
     private func start(_ entry: SpaceWait<Change>.Entry) {
-        let isDiscard = if case .zeroes(_, noHole: false) = entry.change.request { true } else { false }
-        let usesReserve = reserve.take(isDiscard ? 0 : UInt64(entry.range.count), now: image.loop.now)
+        let usesReserve = reserve.take(spaceNeeded(by: entry), now: image.loop.now)
         image.useReserve(usesReserve)
         entry.change.submit(.waiting(WaitingWrite(entry, of: self, usesReserve: usesReserve)))
+    }
+
+    /// At most. A clone may copy the whole objects at both ends of a change.
+    private func spaceNeeded(by entry: SpaceWait<Change>.Entry) -> UInt64 {
+        let header = image.info.header
+        let copied = header.parent != nil && header.hasWholeObjects ? 2 * header.objectSize : 0
+        if case .zeroes(_, noHole: false) = entry.change.request { return copied }
+        return UInt64(entry.range.count) + copied
     }
 
     fileprivate func finish(_ entry: SpaceWait<Change>.Entry, _ outcome: ImageOutcome, usedReserve: Bool = false) {

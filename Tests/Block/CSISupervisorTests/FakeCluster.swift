@@ -72,10 +72,22 @@ final class FakeCluster: KubernetesAPI, SupervisedVolumes {
         Workloads(pods: state.pods, volumes: try volumes(), attachments: state.attachments)
     }
 
-    func delete(_ pod: Workloads.Pod) throws { try step("delete \(pod.name)") { $0.pods.removeAll { $0 == pod } } }
+    func nodesWithMarkedAttachments() -> Set<String> { Set(state.attachments.filter(\.isMarked).map(\.node)) }
+
+    func mark(_ attachment: Workloads.Attachment) {
+        stored.withLock { state in
+            if let index = state.attachments.firstIndex(of: attachment) { state.attachments[index].isMarked = true }
+        }
+    }
+
+    func delete(_ pod: Workloads.Pod, _ deletion: PodDeletion) throws {
+        guard !state.failing.contains("policy for \(pod.name)") else { throw RPCError(.unavailable, "denied") }
+        guard deletion != .dryRun else { return }
+        try step("\(deletion == .forced ? "delete" : "stop") \(pod.name)") { $0.pods.removeAll { $0 == pod } }
+    }
 
     func delete(_ attachment: Workloads.Attachment) throws {
-        try step("delete \(attachment.name)") { $0.attachments.removeAll { $0 == attachment } }
+        try step("delete \(attachment.name)") { $0.attachments.removeAll { $0.name == attachment.name } }
     }
 
     func warn(about volume: Workloads.Volume, reason: String, _ message: String) throws {

@@ -3,15 +3,20 @@ import Testing
 
 @Suite final class SupervisorTests {
     private let cluster = FakeCluster()
-    private var supervisor: Supervisor
+    private var duties: [any SupervisorDuty] = []
     private var now = 0
 
-    init() { supervisor = Supervisor(api: cluster, volumes: cluster, failoverDelay: .seconds(10)) { _ in } }
+    init() { restart() }
+
+    private func restart() {
+        let supervisor = Supervisor(api: cluster, volumes: cluster) { _ in }
+        duties = [Failover(supervisor, delay: .seconds(10)), FenceCompletion(supervisor), FullPoolWatch(supervisor)]
+    }
 
     /// The steps of the passes in that time.
     private func run(_ seconds: Int) async -> [String] {
         for _ in 0..<seconds {
-            await supervisor.pass(now: .seconds(now))
+            for index in duties.indices { try? await duties[index].pass(now: .seconds(now)) }
             now += 1
         }
         return cluster.takeSteps()
@@ -57,11 +62,20 @@ import Testing
         #expect(await run(1).contains("delete pod"))
     }
 
-    @Test func nothingMovesWithoutTheOption() async throws {
-        supervisor = Supervisor(api: cluster, volumes: cluster, failoverDelay: nil) { _ in }
+    @Test func podThatMayNotBeDeletedKeepsItsVolume() async throws {
         try cluster.add("pod", "x")
-        cluster.state.nodes["a"] = false
-        #expect(await run(1000).isEmpty)
+        try cluster.add("other", "y")
+        (cluster.state.nodes["a"], cluster.state.failing) = (false, ["policy for pod"])
+        #expect(await run(100) == ["fence y@a", "delete other", "delete y@a", "NodeLost y"])
+    }
+
+    @Test func fencedPodRestartsIfItsNodeReturnsDuringTheFailover() async throws {
+        try cluster.add("pod", "x")
+        (cluster.state.nodes["a"], cluster.state.failing) = (false, ["delete pod"])
+        #expect(await run(20) == ["fence x@a"])
+        cluster.state.nodes["a"] = true
+        restart()
+        #expect(await run(100) == ["fence x@a", "stop pod", "delete x@a", "Fenced x"])
     }
 
     @Test func podStaysUntilAllItsVolumesAreFenced() async throws {
@@ -78,7 +92,7 @@ import Testing
         _ = await run(20)
         #expect(!cluster.state.attachments.isEmpty)
         cluster.state.failing = []
-        supervisor = Supervisor(api: cluster, volumes: cluster, failoverDelay: .seconds(10)) { _ in }
+        restart()
         _ = await run(20)
         #expect(cluster.state.pods.isEmpty && cluster.state.attachments.isEmpty)
     }

@@ -24,15 +24,19 @@ def test_claims_are_listed_and_bound(controller, cluster, pool):
 
     result = bind.attempt()
     assert f"attachment rm {pool}/a 1" in result.stderr
-    namespace, raw, _, volume, claim = yaml.safe_load_all(result.stdout)
-    assert namespace["metadata"] == {"name": "shop"}
+    raw, _, volume, claim = yaml.safe_load_all(result.stdout)
     assert (raw["spec"]["volumeMode"], raw["spec"]["accessModes"]) == ("Block", ["ReadWriteMany"])
     assert volume["spec"]["csi"]["volumeHandle"] == first
     assert volume["spec"]["claimRef"] == claim["metadata"] == {"namespace": "shop", "name": "123"}
     assert claim["spec"]["volumeName"] == volume["metadata"]["name"]
 
     nacre("rbd", "cp", "--no-progress", f"{pool}/b", f"{pool}/copy")
-    assert "both name the claim default/disk" in bind.error(status=errno.EEXIST)
+    result = bind.attempt()
+    assert result.returncode == errno.EEXIST and "name the claim default/disk" in result.stderr
+    assert list(yaml.safe_load_all(result.stdout)) == [volume, claim]
+    nacre("rbd", "cp", "--no-progress", f"{pool}/a", f"{pool}/empty")
+    (new,) = yaml.safe_load_all(bind.attempt("empty").stdout)
+    assert new["metadata"] == claim["metadata"] and "volumeName" not in new["spec"]
     assert len(list(yaml.safe_load_all(bind("copy")))) == 2
     assert "not the image of a claim" in bind.error("unclaimed", status=errno.ENOENT)
     nacre("rbd", "image-meta", "set", f"{pool}/copy", "csi.storage.k8s.io/pvc/name", 'a", b: "')

@@ -265,8 +265,18 @@ def test_two_nodes_share_a_raw_volume_and_read_an_existing_image(site):
 def test_pod_moves_by_itself_when_its_node_loses_power(site):
     lost = site.second
     site.api.kubectl("cordon", site.first.name)
-    site.api.apply(claim("data"), writers(), pod("stateless"))
+    policy = {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]}
+    template = {"spec": pod("", ["work"], restartPolicy="Never")["spec"]}
+    job = resource("batch/v1", "Job", "job", spec={"backoffLimit": 0, "podFailurePolicy": policy, "template": template})
+    site.api.apply(claim("data"), writers(), pod("stateless"), claim("work"), job)
     old, image = Writer(site, lost), site.image_of("data")
+
+    def job_runs_on(node):
+        return site.api.items(
+            "pods", "-l", "job-name", f"--field-selector=spec.nodeName={node.name},status.phase=Running"
+        )
+
+    wait("the job runs", lambda: job_runs_on(lost))
     site.api.kubectl("uncordon", site.first.name)
     written, start = old.written(), time.monotonic()
     site.cut_power(lost)
@@ -275,6 +285,8 @@ def test_pod_moves_by_itself_when_its_node_loses_power(site):
     assert "NodeLost" in site.api.kubectl("events", "--for=pvc/data")
     assert "deletionTimestamp" not in site.api.get("pod/stateless")["metadata"]
     site.api.delete("pod/stateless", "--force")
+    wait("the job has moved", lambda: job_runs_on(site.first))
+    site.api.delete("job/job", "--cascade=foreground")
     new.stop()
     new.verify(written + new.written())
     check_file_system(site, image)

@@ -4,37 +4,38 @@ import RBD
 
 /// For each volume, a PersistentVolume and a claim that can only be bound to each other, as YAML.
 struct Bindings {
-    private let volumes: [ClaimedVolume]
+    let volumes: [ClaimedVolume]
+    /// Why the other images are left out.
+    private(set) var problems: [CommandError] = []
     private let instance: String
 
-    /// Throws if two images name one claim. No value that passes needs escaping.
-    init(_ volumes: [ClaimedVolume], instance: String) throws(CommandError) {
-        (self.volumes, self.instance) = (volumes, instance)
-        var seen: [String: ImageSpec] = [:]
-        for volume in volumes {
-            let claim = volume.claim
-            let words =
-                [claim.namespace, claim.name, claim.storageClass ?? "", claim.volumeMode ?? ""] + claim.accessModes
-            guard !claim.namespace.isEmpty, !claim.name.isEmpty,
-                words.joined().allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || ".-".contains($0)) })
-            else {
-                throw CommandError(
-                    errno: EINVAL, "the claim of '\(volume.spec)' is not valid: correct it with 'rbd image-meta set'")
-            }
-            if let other = seen.updateValue(volume.spec, forKey: "\(claim)") {
-                throw CommandError(
-                    errno: EEXIST,
-                    "'\(other)' and '\(volume.spec)' both name the claim \(claim): give the images to bind")
+    init(_ candidates: [ClaimedVolume], instance: String) {
+        self.instance = instance
+        var volumes: [ClaimedVolume] = []
+        for (claim, group) in Dictionary(grouping: candidates, by: \.claim.description).sorted(by: { $0.key < $1.key })
+        {
+            let names = group.map { "'\($0.spec)'" }.joined(separator: " and ")
+            if !group.allSatisfy({ Self.needsNoEscaping($0.claim) }) {
+                problems.append(
+                    CommandError(
+                        errno: EINVAL, "the claim of \(names) is not valid: correct it with 'rbd image-meta set'"))
+            } else if group.count > 1 {
+                problems.append(CommandError(errno: EEXIST, "\(names) name the claim \(claim): give the image to bind"))
+            } else {
+                volumes += group
             }
         }
+        self.volumes = volumes
     }
 
-    var text: String {
-        let namespaces = Set(volumes.map(\.claim.namespace)).subtracting(["default"]).sorted().map {
-            "apiVersion: v1\nkind: Namespace\nmetadata: {name: \"\($0)\"}"
-        }
-        return (namespaces + volumes.map(objects)).joined(separator: "\n---\n") + "\n"
+    private static func needsNoEscaping(_ claim: VolumeClaim) -> Bool {
+        let words = [claim.namespace, claim.name, claim.storageClass ?? "", claim.volumeMode ?? ""] + claim.accessModes
+        return !claim.namespace.isEmpty && !claim.name.isEmpty
+            && words.joined().allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || ".-".contains($0)) }
     }
+
+    /// It has no namespaces: applying one would remove the labels of an existing one.
+    var text: String { volumes.map { objects(of: $0) + "\n" }.joined(separator: "---\n") }
 
     /// The image is retained, because it may be the only copy, and a mistake in the new cluster must not delete it.
     private func objects(of volume: ClaimedVolume) -> String {
@@ -47,6 +48,15 @@ struct Bindings {
               accessModes: [\(access.joined(separator: ", "))]
               volumeMode: "\(mode)"
             """
+        let claimObject = """
+            apiVersion: v1
+            kind: PersistentVolumeClaim
+            metadata: {namespace: "\(claim.namespace)", name: "\(claim.name)"}
+            spec:
+            \(common)
+              resources: {requests: {storage: "\(size)"}}
+            """
+        guard !volume.lacksFileSystem else { return claimObject }
         let handle = "\(volume.id)".unicodeScalars.map {
             (32..<127).contains($0.value) && $0 != "\"" && $0 != "\\" ? "\($0)" : Self.escaped($0)
         }
@@ -63,12 +73,7 @@ struct Bindings {
               persistentVolumeReclaimPolicy: Retain\(mode == "Block" ? "" : "\n  mountOptions: [discard]")
               csi: {driver: csi.\(instance), volumeHandle: "\(handle.joined())"}
             ---
-            apiVersion: v1
-            kind: PersistentVolumeClaim
-            metadata: {namespace: "\(claim.namespace)", name: "\(claim.name)"}
-            spec:
-            \(common)
-              resources: {requests: {storage: "\(size)"}}
+            \(claimObject)
               volumeName: \(name)
             """
     }

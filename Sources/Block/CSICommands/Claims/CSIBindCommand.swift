@@ -10,7 +10,8 @@ import Wire
 package struct CSIBindCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "bind", abstract: "Print the objects that bind restored or mirrored images to their claims again.",
-        discussion: "Pipe the output to kubectl apply -f -, before the workloads create empty claims.")
+        discussion:
+            "Create the namespaces, and pipe the output to kubectl apply -f -, before workloads create empty claims.")
     @Argument(help: ArgumentHelp("The images. Default: all in the pool that name a claim.", valueName: "image"))
     var images: [String] = []
     @Option(name: .shortAndLong, help: ArgumentHelp("The pool of the volumes.", valueName: "pool[/namespace]"))
@@ -29,9 +30,13 @@ package struct CSIBindCommand: AsyncParsableCommand {
         ) { connection throws(CommandError) in
             do { return try await find(in: connection.cluster) } catch { throw CommandError(error) }
         }
-        Terminal.show(try Bindings(volumes, instance: instance).text)
-        for volume in volumes {
-            if volume.header.mirror.map({ $0.role != .primary }) == true {
+        let bindings = Bindings(volumes, instance: instance)
+        Terminal.show(bindings.text)
+        for volume in bindings.volumes {
+            if volume.lacksFileSystem {
+                Terminal.printError("nacre: '\(volume.spec)' was never formatted: its claim gets a new volume\n")
+            }
+            if ClaimedVolume.isMirrorCopy(volume.header) {
                 Terminal.printError("nacre: '\(volume.spec)' is a mirror's copy: promote it before its pod starts\n")
             }
             for attachment in volume.header.attachments.all {
@@ -40,6 +45,8 @@ package struct CSIBindCommand: AsyncParsableCommand {
                         + "is lost, run 'nacre rbd attachment rm \(volume.spec) \(attachment.number)'\n")
             }
         }
+        for problem in bindings.problems.dropLast() { Terminal.printError("nacre: \(problem)\n") }
+        if let problem = bindings.problems.last { throw problem }
     }
 
     private func find(in cluster: Cluster) async throws -> [ClaimedVolume] {

@@ -57,10 +57,11 @@ struct Manifest {
     }
 
     private var supervisorRights: [Sidecar.Right] {
-        [
-            .core("events", ["create", "patch"]), .core("nodes", ["list"]), .storage("volumeattachments", ["delete"]),
-            .core("pods", installation.failover.failoverAfter == nil ? ["list"] : ["list", "delete"]),
-        ]
+        let forFailover: [Sidecar.Right] = [.core("pods", ["delete"]), .core("pods/status", ["patch"])]
+        return [
+            .core("events", ["create", "patch"]), .core("nodes", ["list"]), .core("pods", ["list"]),
+            .storage("volumeattachments", ["delete"]),
+        ] + (installation.failover.failoverAfter == nil ? [] : forFailover)
     }
 
     /// Only the controller's pod uses the API. OpenShift also asks for the right to run privileged pods.

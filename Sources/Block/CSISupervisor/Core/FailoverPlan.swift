@@ -1,15 +1,12 @@
-/// What moves away from a lost node.
-package struct FailoverPlan: Hashable, Sendable {
-    /// Each may be deleted once its volumes among `attachments` are fenced.
-    package let pods: [Workloads.Pod]
-    /// No remaining pod uses these. That includes those of an interrupted failover.
-    package let attachments: [Workloads.Attachment]
+/// Pods that leave a lost node together, once their volumes are fenced.
+struct FailoverPlan: Sendable {
+    var pods: [Workloads.Pod]
+    /// No remaining pod uses these.
+    var attachments: [Workloads.Attachment]
 
-    package init(for node: String, in workloads: Workloads) {
-        var pods = workloads.pods.filter { pod in
-            pod.node == node && pod.isMovable && !pod.hasOtherStorage && !pod.claims.isEmpty
-                && !workloads.volumes(of: pod).contains(nil)
-        }
+    /// The plans have no pod and no volume in common. One without pods completes an interrupted failover.
+    static func all(for node: String, in workloads: Workloads) -> [FailoverPlan] {
+        var pods = workloads.pods.filter { $0.node == node && workloads.mayMove($0) }
         let local = workloads.attachments.filter { $0.node == node }
         func isFree(_ attachment: Workloads.Attachment) -> Bool {
             workloads.users(of: attachment).allSatisfy(pods.contains)
@@ -21,7 +18,14 @@ package struct FailoverPlan: Hashable, Sendable {
         }) {
             pods.removeAll(where: workloads.users(of: held).contains)
         }
-        attachments = local.filter(isFree)
-        self.pods = pods
+        var plans = pods.map { FailoverPlan(pods: [$0], attachments: []) }
+        for attachment in local where isFree(attachment) {
+            let users = workloads.users(of: attachment)
+            let joined = plans.filter { $0.pods.contains(where: users.contains) }
+            plans.removeAll { $0.pods.contains(where: users.contains) }
+            plans.append(
+                FailoverPlan(pods: joined.flatMap(\.pods), attachments: joined.flatMap(\.attachments) + [attachment]))
+        }
+        return plans
     }
 }

@@ -1,6 +1,14 @@
 import CSIVolumes
 import RBD
 
+package enum PodDeletion: Sendable {
+    /// Only asks whether the pod may be deleted. A policy or a webhook can refuse that.
+    case dryRun
+    case graceful
+    /// Does not wait for the node.
+    case forced
+}
+
 /// The API server of Kubernetes.
 package protocol KubernetesAPI: Sendable {
     /// Whether each node is reachable.
@@ -8,8 +16,9 @@ package protocol KubernetesAPI: Sendable {
     func volumes() async throws -> [Workloads.Volume]
     /// The pods and attachments of one node, or of all.
     func workloads(on node: String?) async throws -> Workloads
-    /// Deletes the pod without waiting for its node.
-    func delete(_ pod: Workloads.Pod) async throws
+    func nodesWithMarkedAttachments() async throws -> Set<String>
+    func mark(_ attachment: Workloads.Attachment) async throws
+    func delete(_ pod: Workloads.Pod, _ deletion: PodDeletion) async throws
     func delete(_ attachment: Workloads.Attachment) async throws
     /// Adds a warning to the events of the volume's claim.
     func warn(about volume: Workloads.Volume, reason: String, _ message: String) async throws

@@ -12,6 +12,8 @@ package struct Workloads: Sendable {
         package var claims: [String]
         /// True if a controller would recreate it on another node, and it does not ask to stay on an unreachable one.
         package var isMovable = true
+        /// A Job may replace its pod only once that has failed.
+        package var isOfJob = false
         /// True if it has persistent storage without a claim, such as an iSCSI disk.
         package var hasOtherStorage = false
         /// Its grace period, once it is being deleted.
@@ -40,6 +42,8 @@ package struct Workloads: Sendable {
         package var uid: String
         package var node: String
         package var volume: Volume
+        /// True once a fence has begun. It must then be completed, even if the node returns.
+        package var isMarked = false
 
         package init(name: String, uid: String, node: String, volume: Volume) {
             (self.name, self.uid, self.node, self.volume) = (name, uid, node, volume)
@@ -47,17 +51,20 @@ package struct Workloads: Sendable {
     }
 
     /// Those that have not finished.
-    package let pods: [Pod]
+    package var pods: [Pod]
     package let attachments: [Attachment]
-    private let volumesByClaim: [String: Volume]
+    private let claims: Set<String>
 
     package init(pods: [Pod], volumes: [Volume], attachments: [Attachment]) {
         (self.pods, self.attachments) = (pods, attachments)
-        volumesByClaim = Dictionary(volumes.map { ("\($0.claim)", $0) }) { $1 }
+        claims = Set(volumes.map(\.claim.description))
     }
 
-    /// Nil stands for a claim that is not bound to one of ours.
-    func volumes(of pod: Pod) -> [Volume?] { pod.claims.map { volumesByClaim["\(pod.namespace)/\($0)"] } }
+    /// True if the pod would be recreated, and has persistent volumes, which are all ours.
+    func mayMove(_ pod: Pod) -> Bool {
+        pod.isMovable && !pod.hasOtherStorage && !pod.claims.isEmpty
+            && pod.claims.allSatisfy { claims.contains("\(pod.namespace)/\($0)") }
+    }
 
     func users(of attachment: Attachment) -> [Pod] {
         let claim = attachment.volume.claim

@@ -5,7 +5,7 @@ import Wire
 
 /// The requests of the supervisor, in the REST API of Kubernetes.
 package struct KubernetesClient: KubernetesAPI {
-    /// Sends a request with a path and an optional body of JSON.
+    /// Sends a request with a path and an optional body of JSON. That of PATCH is a strategic merge.
     package typealias Transport =
         @Sendable (_ method: String, _ path: String, _ body: Bytes?) async throws -> (
             status: Int, body: Bytes
@@ -39,26 +39,61 @@ package struct KubernetesClient: KubernetesAPI {
         return Workloads(
             pods: pods.compactMap(\.summary), volumes: volumes,
             attachments: attachments.filter { [nil, $0.spec.nodeName].contains(node) }.compactMap { found in
-                byName[found.spec.source.persistentVolumeName ?? ""].map {
-                    .init(name: found.metadata.name, uid: found.metadata.uid, node: found.spec.nodeName, volume: $0)
-                }
+                guard let volume = byName[found.spec.source.persistentVolumeName ?? ""] else { return nil }
+                var attachment = Workloads.Attachment(
+                    name: found.metadata.name, uid: found.metadata.uid, node: found.spec.nodeName, volume: volume)
+                attachment.isMarked = isMarked(found)
+                return attachment
             })
     }
 
-    package func delete(_ pod: Workloads.Pod) async throws {
-        try await delete("/api/v1/namespaces/\(pod.namespace)/pods/\(pod.name)", uid: pod.uid)
+    private var markKey: String { "\(driver)/fenced" }
+
+    private func isMarked(_ attachment: KubernetesObjects.VolumeAttachment) -> Bool {
+        attachment.metadata.annotations?[markKey] != nil && attachment.metadata.deletionTimestamp == nil
+    }
+
+    package func nodesWithMarkedAttachments() async throws -> Set<String> {
+        let attachments: [KubernetesObjects.VolumeAttachment] = try await list(Self.attachments)
+        return Set(attachments.filter(isMarked).map(\.spec.nodeName))
+    }
+
+    /// Like each change, it names the uid, and so spares a newer object of the same name.
+    package func mark(_ attachment: Workloads.Attachment) async throws {
+        let metadata = JSONValue.object([
+            "uid": .text(attachment.uid), "annotations": .object([markKey: .text("true")]),
+        ])
+        _ = try await send("PATCH", "\(Self.attachments)/\(attachment.name)", .object(["metadata": metadata]))
+    }
+
+    package func delete(_ pod: Workloads.Pod, _ deletion: PodDeletion) async throws {
+        let path = "/api/v1/namespaces/\(pod.namespace)/pods/\(pod.name)"
+        switch deletion {
+        case .dryRun: try await delete(path, uid: pod.uid, ["dryRun": .list([.text("All")])])
+        case .graceful: try await delete(path, uid: pod.uid)
+        case .forced:
+            if pod.isOfJob { try await markAsDisrupted(path, uid: pod.uid) }
+            try await delete(path, uid: pod.uid, ["gracePeriodSeconds": .number(0)])
+        }
+    }
+
+    /// With this condition, the policy of a Job can ignore the failure.
+    private func markAsDisrupted(_ path: String, uid: String) async throws {
+        let condition = ["type": "DisruptionTarget", "status": "True", "reason": "NodeLost"].mapValues(JSONValue.text)
+        let patch = JSONValue.object([
+            "metadata": .object(["uid": .text(uid)]),
+            "status": .object(["phase": .text("Failed"), "conditions": .list([.object(condition)])]),
+        ])
+        _ = try await send("PATCH", path + "/status", patch, accepting: [404])
     }
 
     package func delete(_ attachment: Workloads.Attachment) async throws {
         try await delete("\(Self.attachments)/\(attachment.name)", uid: attachment.uid)
     }
 
-    /// Spares a newer object of the same name.
-    private func delete(_ path: String, uid: String) async throws {
-        let options = JSONValue.object([
-            "gracePeriodSeconds": .number(0), "preconditions": .object(["uid": .text(uid)]),
-        ])
-        _ = try await send("DELETE", path, options, accepting: [404, 409])
+    private func delete(_ path: String, uid: String, _ options: [String: JSONValue] = [:]) async throws {
+        let body = options.merging(["preconditions": .object(["uid": .text(uid)])]) { $1 }
+        _ = try await send("DELETE", path, .object(body), accepting: [404, 409])
     }
 
     package func warn(about volume: Workloads.Volume, reason: String, _ message: String) async throws {

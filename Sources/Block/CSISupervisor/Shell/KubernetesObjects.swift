@@ -21,6 +21,7 @@ enum KubernetesObjects {
         var deletionTimestamp: String?
         var deletionGracePeriodSeconds: Int?
         var ownerReferences: [Owner]?
+        var annotations: [String: String]?
     }
 
     struct Node: Decodable {
@@ -76,6 +77,7 @@ enum KubernetesObjects {
             pod.isMovable =
                 owner.map { Self.controllers.contains("\($0.apiVersion) \($0.kind)") } == true
                 && spec.tolerations?.contains(where: \.keepsOnUnreachableNode) != true
+            pod.isOfJob = owner?.kind == "Job"
             pod.hasOtherStorage = volumes.contains { !$0.sources.isSubset(of: PodVolume.knownSources) }
             pod.graceSeconds = metadata.deletionTimestamp.map { _ in metadata.deletionGracePeriodSeconds ?? 0 }
             return pod

@@ -47,10 +47,10 @@ package struct CSIDaemon: Sendable {
             await DaemonReporter.withReporting(cluster, kind: Self.kind, name: HostName.current) {
                 let supervision = Task {
                     guard let account else { return }
-                    var supervisor = Supervisor(
+                    let supervisor = Supervisor(
                         api: KubernetesClient(driver: name) { try await account.send($0, $1, $2) },
-                        volumes: ControlledVolumes(controller, in: cluster), failoverDelay: failoverDelay, log: log)
-                    await supervisor.run()
+                        volumes: ControlledVolumes(controller, in: cluster), log: log)
+                    await supervisor.run(failoverDelay: failoverDelay)
                 }
                 do { try await controller.run() } catch { fail(error) }
                 supervision.cancel()

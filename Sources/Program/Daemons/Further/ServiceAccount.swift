@@ -30,7 +30,10 @@ package struct ServiceAccount: Sendable {
     /// Reads the token each time, because the kubelet renews it.
     func send(_ method: String, _ path: String, _ body: Bytes?) async throws -> (status: Int, body: Bytes) {
         let token = try LocalFile.text("\(directory)/token", atMost: Self.fileBytes, what: "a token")
-        let headers = ["Authorization: Bearer \(token.filter { !$0.isWhitespace })", "Content-Type: application/json"]
+        let type = method == "PATCH" ? "strategic-merge-patch+json" : "json"
+        let headers = [
+            "Authorization: Bearer \(token.filter { !$0.isWhitespace })", "Content-Type: application/\(type)",
+        ]
         switch try await client.send(method, server + path, headers: headers, body: body, limit: Self.answerBytes) {
         case .response(let status, _, let body): return (status, body)
         case .failure(let reason, _): throw CommandError(errno: EIO, "Kubernetes does not answer: \(reason)")

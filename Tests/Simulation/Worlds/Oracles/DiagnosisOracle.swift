@@ -36,7 +36,7 @@ struct DiagnosisOracle {
         return switch fault.kind {
         case .powerLoss, .pulledCable, .stall: isHostDown
         case .deadOSD, .twoDeadOSDs:
-            osds.allSatisfy(cause.contains) && cause.contains(" down") && !cause.contains("host ")
+            fault.hosts.allSatisfy { namesDeadOSD(on: $0, cause) }
         case .hangingDisk:
             cause.contains("disk of \(hosts[0]) hangs") || cause.hasPrefix("\(osds[0]) on \(hosts[0]) is slow")
         case .slowDisk: cause.hasPrefix("\(osds[0]) on \(hosts[0]) is slow")
@@ -48,6 +48,17 @@ struct DiagnosisOracle {
             isHostDown
                 || (cause.contains("network") || cause.contains("cut off")) && names.contains(where: cause.contains)
         }
+    }
+
+    /// Without proof of its end, a host's only daemon looks the same as a host that is down.
+    private func namesDeadOSD(on host: Int, _ cause: String) -> Bool {
+        let (site, osds) = (run.site, run.site.osds(onHost: host))
+        let saysHostIsDown = cause.split(separator: " down").contains {
+            $0.contains(#/\bhosts? /#) && $0.contains(site.hosts[host].name)
+        }
+        guard saysHostIsDown else { return cause.contains("osd.\(osds.lowerBound)") && cause.contains(" down") }
+        return osds.count == 1 && host >= max(site.world.monitors, site.world.gateways)
+            && run.map.osds[OSDID(Int32(osds.lowerBound))]?.isKnownDead == false
     }
 
     /// What may be said, given the true state of the PGs and the machines.
