@@ -26,8 +26,7 @@ import Testing
         for (owner, title) in sections {
             text += "\n## \(title): `\(owner.rawValue)`\n\n| option | default | values | meaning |\n|---|---|---|---|\n"
             for option in DaemonOption.all where option.owner == owner && !variants.contains(option.name) {
-                let level = option.feature.map { " Needs [level \($0.level)](../operate/upgrades.md#levels)." } ?? ""
-                text += "| `\(option.name)` | `\(option.standard)` | \(option.range) | \(option.help)\(level) |\n"
+                text += "| `\(option.name)` | `\(option.standard)` | \(option.range) | \(option.help) |\n"
             }
         }
         text += "\nThese options work like the other `rbd_qos_*`, but count only reads or only writes:\n\n"

@@ -187,8 +187,7 @@ extension DaemonOption {
     /// Whether scheduled scrubs repair damage.
     package static let autoRepair = DaemonOption(
         .osds, "osd_scrub_auto_repair", .flag, standard: "true",
-        "Scheduled deep scrubs replace copies that fail their checksum or cannot be read. Off in clusters from before 0.6."
-    )
+        "Scheduled deep scrubs replace copies that fail their checksum or cannot be read.")
     /// How long a write may take before it counts as slow.
     public static let complaintTime = DaemonOption(
         .osds, "osd_op_complaint_time", .seconds(1...86400), standard: "30",
@@ -274,7 +273,7 @@ extension DaemonOption {
     /// Whether new pools get an automatic `pg_num`.
     package static let autoscaleMode = DaemonOption(
         .monitors, "osd_pool_default_pg_autoscale_mode", .word(["on", "warn", "off"]), standard: "on",
-        "The pg_autoscale_mode of new pools for which no pg_num is given. Off in clusters from before 0.6.")
+        "The pg_autoscale_mode of new pools for which no pg_num is given.")
     /// How many copies of PGs automatic `pg_num` aims at.
     package static let targetPGsPerOSD = DaemonOption(
         .monitors, "mon_target_pg_per_osd", .number(1...65536), standard: "100",
