@@ -20,7 +20,7 @@ FOREIGN_HEAD = """
 
 Other projects wrote these tests for Ceph, S3 and file systems. A suite passes if only the cases fail that are listed
 below. Cases that are left out do not count as failed. The passes of pjdfstest include the cases that it expects to fail
-on Linux.
+on Linux. The number after each reason counts its entries in [the suite's list](../../Tests/Conformance/lists).
 
 | suite | tests | version | passed | failed | release and commit | date | note |
 |---|---|---|---|---|---|---|---|
@@ -28,8 +28,10 @@ on Linux.
 OWN_HEAD = """
 ## Nacre's own suites
 
-| suite | tier | passed | release and commit | date | note |
-|---|---|---|---|---|---|
+[The record](../../tools/lib/suites/record.json) has the commit, the date and the counts of each suite.
+
+| tier | suites that have passed | passed tests | oldest pass | other suites |
+|---|---|---|---|---|
 """
 
 
@@ -86,6 +88,20 @@ def last_pass(entry: Entry) -> tuple[str, str, str]:
     return revision, entry.date, entry.problem or ("" if entry.passes else "not run")
 
 
+def tier_row(tier: Tier, entries: dict[str, Entry]) -> str:
+    """A suite whose last attempt was no pass is named with its problem, and its earlier tests do not count."""
+    notes = {name: last_pass(entry)[2] for name, entry in entries.items()}
+    passed = {name: entry for name, entry in entries.items() if not notes[name]}
+    oldest = min(passed.values(), key=lambda entry: entry.date, default=Entry())
+    return row(
+        tier,
+        ", ".join(f"`{name}`" for name in passed),
+        sum(entry.passed for entry in passed.values()),
+        f"{oldest.release} {oldest.date}".strip(),
+        "; ".join(f"`{name}`: {note}" for name, note in notes.items() if note),
+    )
+
+
 def sections(record: Record, suites: list[Suite]) -> Iterator[str]:
     entries = {suite.name: record.get(suite.name, Entry()) for suite in suites}
     yield INTRODUCTION + FOREIGN_HEAD
@@ -96,13 +112,12 @@ def sections(record: Record, suites: list[Suite]) -> Iterator[str]:
     for name, foreign in FOREIGN.items():
         if foreign.exclusion and entries[name].passes:
             yield f"\n### Left out or failing in {name}\n\n"
-            yield f"The numbers count the entries of [the list](../../Tests/Conformance/lists/{name}.txt).\n\n"
             yield from (f"- {reason} ({len(cases)})\n" for reason, cases in exclusions(name).items())
     yield OWN_HEAD
-    for suite in suites:
-        if suite.name not in FOREIGN and suite.tier != Tier.BUILD:
-            entry = entries[suite.name]
-            yield row(f"`{suite.name}`", suite.tier, entry.passed or "", *last_pass(entry))
+    for tier in Tier:
+        own = {suite.name: entries[suite.name] for suite in suites if suite.tier == tier and suite.name not in FOREIGN}
+        if own and tier != Tier.BUILD:
+            yield tier_row(tier, own)
 
 
 def text(record: Record, suites: list[Suite]) -> str:
