@@ -1,4 +1,4 @@
-"""Fixtures for tests with real daemons and clients. docs/internals/testing.md describes them."""
+"""Fixtures for tests with real daemons and clients. docs/internals/testing.md has the rules for tests."""
 
 import contextlib
 import itertools
