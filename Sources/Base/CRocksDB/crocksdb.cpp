@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-// The libraries of Debian 12 and 13. Both have the same functions below, and each reads the other's files.
-static const char *const library_names[] = {"librocksdb.so.7.8", "librocksdb.so.9.10"};
+// The libraries of Debian 12 and 13, and of Ubuntu 24.04. All have the functions below, and read each other's files.
+static const char *const library_names[] = {"librocksdb.so.7.8", "librocksdb.so.9.10", "librocksdb.so.8.9"};
 
 static void *open_library() {
     for (const char *name : library_names)
@@ -21,8 +21,8 @@ static void *find(const char *function) {
     void *found = library ? dlsym(library, function) : nullptr;
     if (found) return found;
     fprintf(
-        stderr, "nacre: RocksDB cannot be used, which keeps all stores: %s. Install the package that has %s or %s\n",
-        dlerror(), library_names[0], library_names[1]);
+        stderr, "nacre: RocksDB cannot be used, which keeps all stores: %s. Install the package that has %s, %s or %s\n",
+        dlerror(), library_names[0], library_names[2], library_names[1]);
     exit(ELIBACC);
 }
 
