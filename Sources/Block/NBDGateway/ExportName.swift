@@ -19,6 +19,8 @@ package struct ExportName: Hashable, Sendable {
         package var waitsForSpace = false
         /// `reserve`, in a device's request for the description: see `SpaceReserve`.
         package var opensReserve = false
+        /// `closed`, in a device's request for the description: see `RenewedDevices`.
+        package var isClosed = false
         /// `read-only`
         package var isReadOnly = false
         /// `id=ID`, which devices and vhost-user disks of snapshots use: the image must still have this id.
@@ -59,6 +61,7 @@ package struct ExportName: Hashable, Sendable {
         switch (option, value) {
         case ("wait-for-space", nil): options.waitsForSpace = true
         case ("reserve", nil) where options.connection != nil: options.opensReserve = true
+        case ("closed", nil) where options.connection != nil: options.isClosed = true
         case ("read-only", nil): options.isReadOnly = true
         case ("id", let value?): options.id = String(value)
         case ("attachment", let value?):

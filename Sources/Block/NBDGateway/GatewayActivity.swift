@@ -100,9 +100,9 @@ public final class GatewayActivity: Sendable {
         set { state.withLock { $0.interruptedRollbacks = newValue } }
     }
 
-    /// See `ImageExport.spaceNotes`.
-    func spaceNotes(of identity: ImageIdentity, openingReserve: Bool) async -> [String] {
-        await queryAllLoops { $0.spaceNotes(of: identity, openingReserve: openingReserve) }.flatMap(\.self)
+    /// See `ImageExport.answer`.
+    func answer(_ device: DeviceQuery, about identity: ImageIdentity) async -> [String] {
+        await queryAllLoops { $0.answer(device, about: identity) }.flatMap(\.self)
     }
 
     /// Lets all requests that wait for rate limits proceed.

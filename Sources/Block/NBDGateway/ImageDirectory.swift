@@ -141,14 +141,11 @@ public final class ImageDirectory: ExportDirectory {
         do {
             let found = try await find(name)
             let size = found.snapshot?.size ?? found.info.header.size
-            let opensReserve = found.options.opensReserve && !found.isReadOnly && !found.isDetached
-            let notes =
-                found.options.connection == nil
-                ? [] : await use.spaceNotes(of: found.identity, openingReserve: opensReserve)
+            let notes = try await DeviceQuery(found)?.answer(at: use) ?? []
             return ImageExport.description(
                 of: found.spec, found.identity, pinnedID: found.pinnedID, size: size.rawValue,
                 isReadOnly: found.isReadOnly, isDetached: found.isDetached,
-                snapshots: found.info.header.snapshots, spaceNotes: notes)
+                snapshots: found.info.header.snapshots, deviceNotes: notes)
         } catch {
             throw Self.failure(error)
         }

@@ -94,10 +94,14 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
         }
     }
 
-    /// What a device learns about a full pool. Call this on the loop.
-    func spaceNotes(openingReserve: Bool) -> [String] {
-        (isWaitingForSpace ? ["waits for space"] : [])
-            + (openingReserve && waiting?.openReserve() == true ? ["has a reserve"] : [])
+    /// Does what a device asks for with a description, and returns what it learns. Call this on the loop.
+    func answer(_ device: DeviceQuery) -> [String] {
+        let isEarlier = device.connection.replaces(key.writer?.connection)
+        // A session that has lost the image never writes again, so the device must reconnect.
+        if isEarlier, device.isClosed { disconnectAll() }
+        return (isWaitingForSpace ? ["waits for space"] : [])
+            + (device.opensReserve && waiting?.openReserve() == true ? ["has a reserve"] : [])
+            + (isEarlier && image.isDisplaced ? [DeviceQuery.displaced] : [])
     }
 
     /// The host of this NVMe path has confirmed a takeover.
@@ -163,10 +167,10 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     /// its summary after the semicolons, see `ExportProperties`.
     static func description(
         of spec: ImageSpec, _ identity: ImageIdentity, pinnedID: String?, size: UInt64, isReadOnly: Bool,
-        isDetached: Bool, snapshots: [ImageSnapshot], spaceNotes: [String] = []
+        isDetached: Bool, snapshots: [ImageSnapshot], deviceNotes: [String] = []
     ) -> ExportDescription {
         let notes =
-            spaceNotes.map { "; \($0)" }.joined() + (pinnedID.map { "; id \($0)" } ?? "")
+            deviceNotes.map { "; \($0)" }.joined() + (pinnedID.map { "; id \($0)" } ?? "")
             + (isDetached ? "; attachment removed" : "")
         return ExportDescription(
             name: spec.description,

@@ -45,9 +45,9 @@ final class LoopActivity: @unchecked Sendable {
 
     func liftRateLimits() { for export in exports { export.limits.lift() } }
 
-    /// See `ImageExport.spaceNotes`.
-    func spaceNotes(of identity: ImageIdentity, openingReserve: Bool) -> [String] {
-        exports.filter { $0.key.identity == identity }.flatMap { $0.spaceNotes(openingReserve: openingReserve) }
+    /// See `ImageExport.answer`.
+    func answer(_ device: DeviceQuery, about identity: ImageIdentity) -> [String] {
+        entries.values.map(\.export).filter { $0.key.identity == identity }.flatMap { $0.answer(device) }
     }
 
     /// The statistics of the images that are in use.

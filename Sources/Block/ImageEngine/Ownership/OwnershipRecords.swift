@@ -59,7 +59,7 @@ struct OwnershipRecords {
 
     private static let keys = [
         ImageNaming.owner, ImageNaming.pausedOwner, ImageNaming.attachments, ImageNaming.devices,
-        ImageNaming.lastDevice, ImageNaming.unformatted, ImageNaming.activePaths,
+        ImageNaming.lastDevice, ImageNaming.unformatted, ImageNaming.activePaths, RenewedDevices.key,
     ]
     /// The maximum number of displacement records that one claim updates or removes.
     private static let updatedMarks = 8
@@ -73,6 +73,7 @@ struct OwnershipRecords {
     let activePaths: ActivePaths
     private let devices: DeviceHistory
     private let lastDevice: DeviceConnection?
+    private let renewed: RenewedDevices
     /// The keys of displaced seats, and when their clients were last connected; 0 if they still are.
     private let marks: [(key: Bytes, leftAt: UInt64)]
 
@@ -111,6 +112,7 @@ struct OwnershipRecords {
         activePaths = try stored[ImageNaming.activePaths].map(ActivePaths.init(decoding:)) ?? ActivePaths()
         devices = try stored[ImageNaming.devices].map(DeviceHistory.init(decoding:)) ?? DeviceHistory()
         lastDevice = try stored[ImageNaming.lastDevice].map(DeviceConnection.init(decoding:))
+        renewed = try stored[RenewedDevices.key].map(RenewedDevices.init(decoding:)) ?? RenewedDevices()
         (self.stored, self.marks, self.watchers) = (stored, marks, watchers)
     }
 
@@ -126,7 +128,7 @@ struct OwnershipRecords {
                 guard lastDevice.number <= connection.number else { return .superseded }
                 // Only a client of Ceph may have had the image since.
                 if owner?.seat == claimant.entry.seat { return .admitted }
-            } else if devices.contains(connection.device) {
+            } else if devices.contains(connection.device), !renewed.admit(connection) {
                 return .barred
             }
         }
@@ -135,7 +137,8 @@ struct OwnershipRecords {
         // reachable sessions, so the image was not taken before the change arrived.
         if claimant.isUnreported(writer) { return .refused(by: writer) }
         let key = ImageNaming.displacedKey(claimant.entry.seat)
-        guard writer.seat != claimant.entry.seat, let mark = marks.first(where: { $0.key == key }),
+        guard writer.seat != claimant.entry.seat, claimant.connection.map(renewed.admit) != true,
+            let mark = marks.first(where: { $0.key == key }),
             Self.mayReturn(mark.leftAt, now: claimant.now), !mayBeFormerConnection(writer, of: claimant)
         else { return .admitted }
         return .displaced(by: writer)
@@ -193,6 +196,9 @@ struct OwnershipRecords {
             entries += [
                 KeyValue(ImageNaming.devices, devices.encoded), KeyValue(ImageNaming.lastDevice, connection.encoded),
             ]
+            var others = renewed
+            others.remove(connection.device)
+            if others != renewed { entries.append(KeyValue(RenewedDevices.key, others.encoded)) }
         } else {
             removed.append(ImageNaming.lastDevice)
         }

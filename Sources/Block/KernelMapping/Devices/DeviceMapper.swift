@@ -133,6 +133,18 @@ package struct DeviceMapper {
         }
     }
 
+    /// Lets a displaced device write again, if all its users have closed it. Any of its gateways may have its connection.
+    static func renewIfClosed(_ device: MappedDevice) -> Bool {
+        guard DeviceUsers.isClosed(device) else { return false }
+        var closed = device
+        closed.backend.claim?.isClosed = true
+        let answers = device.backend.gateways.addresses.map { address in
+            try? GatewayConnection(address, milliseconds: MappingLimits.failoverMilliseconds).request(
+                .describe, for: closed)
+        }
+        return answers.contains { $0 != nil }
+    }
+
     /// Gives a device a new connection to its image, in case it has lost its connection.
     package func attach(_ device: MappedDevice, at gateways: GatewayList? = nil) throws(MappingError) -> UInt64 {
         // The name may now belong to another image. If the device connected to that image, its writes would be lost and

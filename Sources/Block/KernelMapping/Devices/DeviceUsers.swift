@@ -31,6 +31,25 @@ package enum DeviceUsers {
         return nil
     }
 
+    /// True if nobody has the device open, so that the kernel has dropped its cache. Unlike `user`, this misses no
+    /// process that we cannot see: the kernel resets the size of a device's buffers only when its first user opens it.
+    static func isClosed(_ device: MappedDevice) -> Bool {
+        // BLKBSZGET and BLKBSZSET
+        func bufferSize(settingTo new: Int32? = nil) -> Int32? {
+            let file = open(device.path, O_RDONLY | O_CLOEXEC)
+            guard file >= 0 else { return nil }
+            defer { close(file) }
+            var size = new ?? 0
+            return ioctl(file, new == nil ? 0x8008_1270 : 0x4008_1271, &size) == 0 ? size : nil
+        }
+        guard user(of: device.number) == nil, let usual = bufferSize(),
+            bufferSize(settingTo: usual == 512 ? 1024 : 512) != nil
+        else { return false }
+        if bufferSize() == usual { return true }
+        _ = bufferSize(settingTo: usual)
+        return false
+    }
+
     /// The mount point of one of the devices, which are given by numbers such as `43:0`. `mounts` is the text of
     /// `/proc/PID/mountinfo`.
     package static func mountPoint(of devices: Set<String>, in mounts: String) -> String? {

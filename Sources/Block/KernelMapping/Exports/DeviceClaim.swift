@@ -14,6 +14,8 @@ package struct DeviceClaim: Hashable, Sendable {
 
     /// True only while a device asks for the reserve of a full pool. It is not stored.
     package var opensReserve = false
+    /// True only while a displaced device reports that all its users have closed it.
+    package var isClosed = false
     private static let separator = "@@"
 
     package init(device: UInt64, attachment: UInt64? = nil, waitsForSpace: Bool = false) {
@@ -29,7 +31,7 @@ package struct DeviceClaim: Hashable, Sendable {
         var time = timespec()
         clock_gettime(CLOCK_BOOTTIME, &time)
         return text(connection: UInt64(time.tv_sec) * 1_000_000 + UInt64(time.tv_nsec) / 1000)
-            + (opensReserve ? ",reserve" : "")
+            + (opensReserve ? ",reserve" : "") + (isClosed ? ",closed" : "")
     }
 
     private func text(connection: UInt64?) -> String {

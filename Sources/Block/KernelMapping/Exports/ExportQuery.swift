@@ -18,6 +18,8 @@ package struct ExportProperties: Hashable, Sendable {
     package var waitsForSpace = false
     /// True if the reserve was requested, and some of it is left.
     package var hasReserve = false
+    /// True if another writer has displaced the device that asks.
+    package var isDisplaced = false
     /// For a snapshot, the id of its image. See `DeviceClaim.imageID`.
     package var imageID: String?
 
@@ -188,6 +190,7 @@ package struct ExportQuery {
                 let notes = bytes.split(separator: "; ").dropLast(properties.isDetached ? 3 : 2)
                 let own = notes.reversed().prefix { !$0.hasSuffix(" before every reply") }
                 properties.waitsForSpace = properties.takesOptions && own.contains("waits for space")
+                properties.isDisplaced = properties.takesOptions && own.contains("displaced")
                 properties.hasReserve = properties.takesOptions && own.contains("has a reserve")
                 if properties.takesOptions, let words = notes.last?.split(separator: " "), words.count == 2,
                     words[0] == "id"

@@ -55,9 +55,7 @@ package final class GatewayConnection {
     package func request(_ purpose: ExportQuery.Purpose, for device: MappedDevice) throws(MappingError)
         -> ExportProperties
     {
-        // A description needs the claim only to tell whether the attachment was removed.
-        let needsClaim = purpose == .open || device.backend.claim?.attachment != nil
-        let claim = needsClaim ? device.backend.claim?.forNewConnection() : nil
+        let claim = device.backend.claim?.forNewConnection()
         // Older gateways, and those that export only configured names, do not support requests by identity.
         let claimed = claim.map { [device.backend.exactExport() + $0, device.backend.export + $0] } ?? []
         let facts = try request(purpose, claimed, or: [device.exactExport, device.backend.export])

@@ -88,6 +88,9 @@ package final class SupervisorLoop: Sendable {
                             (gateway, try gateway.request(.describe, for: device))
                         }
                     }
+                    if facts.isDisplaced, DeviceMapper.renewIfClosed(device) {
+                        log("\(device.path) was displaced, and may write again because all its users have closed it")
+                    }
                     supervisor.handle(.measured(size: facts.size))
                 case .resize:
                     let size = try DeviceMapper.resizeToImage(device)
