@@ -278,10 +278,13 @@ package struct AttachmentRegistry: Sendable {
         throw .contended(store.displayName(name))
     }
 
-    /// Ends the sessions of removed attachments. They cannot write, but would keep their image from being removed.
+    /// Ends the sessions of removed attachments. They cannot write, but would keep their image from being removed or rolled back.
     func evictDetachedSessions(of info: ImageInfo) async throws(RBDError) {
         let detached = try await clients.openHandles(of: info).filter { handle in
-            handle.watcher != nil && handle.record.attachment.map { info.header.attachments[$0] == nil } == true
+            handle.watcher != nil
+                && handle.record.attachment.map {
+                    $0 <= info.header.attachments.lastNumber && info.header.attachments[$0] == nil
+                } == true
         }
         try await SessionFence(store).evict(detached, of: info)
     }

@@ -8,6 +8,9 @@ extension ImageClients {
     /// lost its connection, as happens when its gateway restarts, gets time to reconnect.
     package func refreshClients(of info: ImageInfo) async throws(RBDError) {
         try await dropDeadClients(of: info)
+        if info.header.attachments.lastNumber > 0 {
+            try await AttachmentRegistry(store).evictDetachedSessions(of: info)
+        }
         if info.header.mirror != nil { _ = await evictMirrorReaders(among: try await store.watchers(of: info)) }
         for _ in 0..<2 * ImageLimits.returnSeconds {
             guard let owner = try await store.header(of: info.id, info.name)?.owner, owner.leftAt != 0,

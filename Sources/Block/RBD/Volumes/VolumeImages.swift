@@ -105,7 +105,7 @@ package struct VolumeImages: Sendable {
 
     /// Moves a volume to the trash. With `keptUntil`, it is an ordinary image there, which only a purge removes.
     package func beginDeletion(of info: ImageInfo, keptUntil: Timestamp?) async throws(RBDError) {
-        try await AttachmentRegistry(store).evictDetachedSessions(of: info)
+
         let now = store.now()
         let entry = TrashEntry(
             name: info.name, deleted: now, keptUntil: keptUntil ?? now, isKeptForDependents: keptUntil == nil)
