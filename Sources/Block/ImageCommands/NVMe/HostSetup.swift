@@ -32,6 +32,7 @@ struct HostSetup: ReadableReport {
     var checkCommands: [String]
 
     private static let connected = "cat /sys/class/nvme/*/subsysnqn 2>/dev/null"
+    private static let scriptDirectory = "/etc/nvme/nacre"
     private static let discovery = "nqn.2014-08.org.nvmexpress.discovery"
     private static let (keyFile, discoveryFile) = ("/etc/nvme/tls-keys", "/etc/nvme/discovery.conf")
 
@@ -52,7 +53,15 @@ struct HostSetup: ReadableReport {
                 "nvme connect \($0) --nqn=\(disk.subsystem) --hostnqn=\(host)\(disk.hostId.map { " --hostid=\($0)" } ?? "") \(options)"
             }
         }
-        persistCommands = Self.persistence(of: targets.map { "\($0) \(options)" }, host: host, cluster: cluster)
+        // The key for discovery has one name for all clusters, so it may be another cluster's after a reboot.
+        let scripts =
+            key == nil
+            ? []
+            : disks.enumerated().map { [connectCommands] index, disk in
+                Self.script(for: disk, Array(connectCommands[index * targets.count..<(index + 1) * targets.count]))
+            }
+        persistCommands =
+            scripts + Self.persistence(of: targets.map { "\($0) \(options)" }, host: host, cluster: cluster)
         checkCommands = disks.map {
             "[ $(\(Self.connected) | grep -cxF \($0.subsystem)) -ge \(targets.count) ] || "
                 + Self.failure("\($0.subsystem) lacks paths: see dmesg and the logs of the gateways")
@@ -70,6 +79,13 @@ struct HostSetup: ReadableReport {
                     + Self.failure("no gateway accepts the key: see journalctl -u tlshd"))
         }
         prepareCommands += disks.map(Self.disconnectionOfEarlierAttachments)
+    }
+
+    /// Stores the commands with which the service connects a disk by its own key.
+    private static func script(for disk: Disk, _ commands: [String]) -> String {
+        let start = "mkdir -p \(scriptDirectory); cat >\(scriptDirectory)/\(disk.uuid) <<'END'"
+        let check = "[ $(\(connected) | grep -cxF \(disk.subsystem)) -ge \(commands.count) ] && exit"
+        return ([start, check] + commands + ["END"]).joined(separator: "\n")
     }
 
     private static func failure(_ message: String) -> String { "{ echo '\(message)' >&2; exit 1; }" }
@@ -94,7 +110,7 @@ struct HostSetup: ReadableReport {
     private static func persistence(of gateways: [String], host: String, cluster: UniqueID) -> [String] {
         let (begin, end) = ("# Nacre \(cluster)", "# End of Nacre")
         return [
-            "touch \(discoveryFile); sed -i '/^\(begin)/,/^\(end)/d' \(discoveryFile)",
+            "mkdir -p \(scriptDirectory); touch \(discoveryFile); sed -i '/^\(begin)/,/^\(end)/d' \(discoveryFile)",
             (["cat >>\(discoveryFile) <<END", begin] + gateways + [end, "END"]).joined(separator: "\n"),
             """
             cat >/etc/systemd/system/nvme-nacre.service <<END
@@ -105,6 +121,7 @@ struct HostSetup: ReadableReport {
             [Service]
             ExecStartPre=modprobe nvme-tcp
             ExecStartPre=-udevadm settle --timeout=10
+            ExecStartPre=-find \(scriptDirectory) -type f -exec sh {} ";"
             ExecStart=nvme connect-all --hostnqn=\(host)
             Restart=always
             RestartSec=30

@@ -23,7 +23,7 @@ package final class NVMeController: CommandSet, PathController {
     private let admin: QueuePair
     /// Nil for a discovery controller. It stops serving at a reset, a shutdown or the end.
     private let namespace: Namespace?
-    /// The I/O queues, by id minus one. None is replaced, and all have ended unless the namespace is serving.
+    /// The I/O queues, by id minus one. Only one that has ended when it was idle is replaced. All have ended unless the namespace is serving.
     private var queues = [QueuePair?](repeating: nil, count: NVMeLimits.ioQueues)
     private var properties = ControllerProperties()
     private var events = AsyncEvents()
@@ -66,7 +66,7 @@ package final class NVMeController: CommandSet, PathController {
             queue.refuse(request.slot, .unknownController)
             return false
         }
-        guard properties.state == .ready, queues[index] == nil else {
+        guard properties.state == .ready, queues[index]?.isEnded != false else {
             queue.refuse(request.slot, ConnectRefusal(.sequenceError))
             return false
         }

@@ -45,6 +45,7 @@ extension Page {
     static func health(_ usage: Namespace.Usage) -> Page {
         var page = Page(count: 512)
         let unitBytes = 512_000
+        page.set(1, size: 2, 293)  // There is no sensor, and hosts would show 0 K as -273 °C.
         page.set(3, 100)  // available spare
         page.set(32, size: 8, (usage.readBytes + unitBytes - 1) / unitBytes)
         page.set(48, size: 8, (usage.writtenBytes + unitBytes - 1) / unitBytes)
