@@ -63,7 +63,9 @@ package enum MonitorAddresses {
     /// The default port.
     package static let port: UInt16 = 6789
     /// The default monitor port of Ceph's clients.
-    private static let cephPort: UInt16 = 3300
+    package static let cephPort: UInt16 = 3300
+    /// The port on a host that also runs Ceph. Such a monitor leaves `cephPort` alone.
+    package static let portBesideCeph: UInt16 = 6790
     /// The default address of a monitor.
     package static let standard = "127.0.0.1:\(port)"
     /// The directory with the files of clusters.

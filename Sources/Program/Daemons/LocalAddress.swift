@@ -9,6 +9,17 @@ enum LocalAddress {
     /// Whether this address can be used for listening, on any port. The host may get it only after the start of this process.
     static func isBindable(_ host: String) -> Bool { probeSocketAddress(Endpoint(host: host, port: 0), bind) != nil }
 
+    /// Whether another program listens at a TCP port.
+    static func isTaken(_ endpoint: Endpoint) -> Bool {
+        let address = probeSocketAddress(endpoint, type: SOCK_STREAM) { socket, address, size in
+            // Closed connections do not count.
+            var isOn: Int32 = 1
+            setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &isOn, socklen_t(MemoryLayout<Int32>.size))
+            return bind(socket, address, size)
+        }
+        return address == nil && isBindable(endpoint.host)
+    }
+
     /// Whether the system can resolve a name.
     static func isResolvable(_ host: String) -> Bool {
         var found: UnsafeMutablePointer<addrinfo>?
@@ -28,17 +39,18 @@ enum LocalAddress {
 
     /// The address of a socket after `take` was called with the endpoint. Nil if that fails.
     private static func probeSocketAddress(
-        _ endpoint: Endpoint, _ take: (Int32, UnsafePointer<sockaddr>, socklen_t) -> Int32
+        _ endpoint: Endpoint, type: __socket_type = SOCK_DGRAM,
+        _ take: (Int32, UnsafePointer<sockaddr>, socklen_t) -> Int32
     ) -> String? {
         var wanted = addrinfo()
-        wanted.ai_socktype = Int32(SOCK_DGRAM.rawValue)
+        wanted.ai_socktype = Int32(type.rawValue)
         var found: UnsafeMutablePointer<addrinfo>?
         guard getaddrinfo(endpoint.host, "\(endpoint.port)", &wanted, &found) == 0, let first = found else {
             return nil
         }
         defer { freeaddrinfo(first) }
         for entry in sequence(first: first, next: { $0.pointee.ai_next }) {
-            let descriptor = socket(entry.pointee.ai_family, Int32(SOCK_DGRAM.rawValue) | O_CLOEXEC, 0)
+            let descriptor = socket(entry.pointee.ai_family, Int32(type.rawValue) | O_CLOEXEC, 0)
             guard descriptor >= 0 else { continue }
             defer { close(descriptor) }
             guard take(descriptor, entry.pointee.ai_addr, entry.pointee.ai_addrlen) == 0 else { continue }

@@ -132,7 +132,10 @@ final class CephMonitorFront {
     private func updateDefaultPort() {
         let own = monitor.identity.endpoint, legacy = Endpoint(host: own.host, port: CephMonitorMap.legacyPort)
         let isEntitled = own == legacy
-        let isLeft = own.port == CephMonitorMap.defaultPort || monitor.map.monitors.contains { $0.endpoint == legacy }
+        // A monitor on the next port runs beside Ceph, whose monitor may only be restarting.
+        let isLeft =
+            [CephMonitorMap.defaultPort, CephMonitorMap.legacyPort + 1].contains(own.port)
+            || monitor.map.monitors.contains { $0.endpoint == legacy }
         guard isEntitled || !isLeft else {
             defaultPort = .unused
             return listener.stopListening()

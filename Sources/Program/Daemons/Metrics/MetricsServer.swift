@@ -15,6 +15,8 @@ import Wire
 package actor MetricsServer {
     /// The port of monitors, and of `nacre up`, which has everything in one process.
     package static let port: UInt16 = 9283
+    /// The same on a host that also runs Ceph, whose manager has `port`.
+    package static let portBesideCeph: UInt16 = 9282
     /// The port of gateways that run on the same host as a monitor.
     package static let gatewayPort: UInt16 = 9284
     /// The port of an S3 gateway that runs on the same host as a monitor.

@@ -16,7 +16,8 @@ struct CephClientSettings {
 
     /// The settings that apply to an entity. The most specific target takes precedence.
     func values(for entity: String, in records: MonitorRecords) -> [String: String] {
-        var values: [String: String] = [:]
+        // The kernel's client uses messenger v1 by default, and Proxmox passes no configuration that would change it.
+        var values = ["rbd_default_map_options": "ms_mode=prefer-crc"]
         // The client's permission check keeps it from buffering writes that the OSDs will refuse. But the check writes
         // to the data pool, so a full pool blocks even reads.
         if !records.fileSystems.isEmpty {
