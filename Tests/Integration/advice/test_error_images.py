@@ -6,7 +6,7 @@ import pytest
 from harness.backups import Target
 from harness.commands import Command
 from harness.disks import MIB, NBDClient, assert_same, random_bytes
-from harness.error_advice import Case, follow, printed
+from harness.error_advice import Case, follow, printed, recommended
 from harness.images import Images
 from harness.processes import wait_until
 
@@ -151,9 +151,13 @@ def test_advice_works_for_imported_qcow2(cluster, images, pool, workspace):
     run = Command(workspace)
     (workspace / "data").write_bytes(DATA)
     run("qemu-img", "convert", "-O", "qcow2", "data", "packed")
-    follow(run, printed(images.rbd, "import", "packed"), "qemu-img convert", "raw")
+    option = recommended(printed(images.rbd, "import", "packed"), "--from-format")
+    images.rbd("import", *option, "packed", "converted")
+    assert_same(cluster.content(f"{pool}/converted"), DATA)
+    run("qemu-img", "convert", "-O", "vhdx", "data", "other")
+    follow(run, printed(images.rbd, "import", "other"), "qemu-img convert", "raw")
     assert "qemu-img" not in printed(images.rbd, "import", "raw")
-    assert_same(cluster.content(f"{pool}/raw"), DATA)
+    assert cluster.content(f"{pool}/raw")[: len(DATA)] == DATA
 
 
 def test_advice_works_for_existing_and_read_only_target(nacre, target, disk):

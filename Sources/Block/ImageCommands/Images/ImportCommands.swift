@@ -22,6 +22,12 @@ extension RBDCommand {
         @OptionGroup var layout: LayoutOptions
         @OptionGroup var sparse: SparseOptions
         @Option(help: "1: the bytes of an image. 2: an image with its snapshots.") var exportFormat: ExportVersion?
+        @Option(help: "The file's format, which is never guessed. qcow2 and vmdk are converted with QEMU's tools.")
+        var fromFormat: ConvertedDisk.Format?
+        @Option(
+            help: ArgumentHelp(
+                "A backing file, data file or extent that it may read; repeat it for more.", valueName: "path"))
+        var withFile: [String] = []
         @OptionGroup var progress: ProgressOptions
         @OptionGroup var clientOptions: ClientOptions
         private var names: (path: String, image: ImageSpec) {
@@ -42,14 +48,31 @@ extension RBDCommand {
             }
         }
         var targets: [String] { get throws { [try names.image.description] } }
+        private var conversion: ConvertedDisk.Format? { fromFormat == .raw ? nil : fromFormat }
+
+        func validate() throws {
+            if fromFormat != nil, exportFormat != nil {
+                throw ValidationError("--from-format and --export-format conflict: give only one")
+            }
+            if conversion == nil, !withFile.isEmpty {
+                throw ValidationError("--with-file is for qcow2 and vmdk: give --from-format")
+            }
+        }
+
         func run() async throws {
             let (path, spec) = try names
-            let (request, grain, format) = (try layout.layout, try sparse.grain, exportFormat)
+            let (request, grain, format) = (
+                try layout.layout, try sparse.grain, fromFormat == nil ? exportFormat : .raw
+            )
             let output = clientOptions.output
             try await clientOptions.rbd { cluster in
                 try await progress.runInterruptible("Importing image") { report in
                     let pool = try await cluster.existingPool(spec.place)
                     let options = try request.options(like: CephSettings.current.layout)
+                    if let conversion {
+                        let source = try ConvertedDisk(path, as: conversion, allowing: withFile).open()
+                        return try await RawImport.run(source, to: spec.image, pool, options, grain, report)
+                    }
                     if NBDSource.isNBDURI(by: path) {
                         guard format != .complete else {
                             throw CommandError(
@@ -64,11 +87,13 @@ extension RBDCommand {
                     switch format ?? ImageImport.detectFormat(beginning) {
                     case .raw:
                         try await RawImport.run(file, to: spec.image, pool, options, grain, report)
-                        guard let format = DiskFileFormat(beginning: beginning) else { return }
+                        guard fromFormat == nil, let format = DiskFileFormat(beginning: beginning) else { return }
+                        let advice =
+                            [.qcow2, .vmdk].contains(format)
+                            ? "`--from-format \(format)`" : "`qemu-img convert -f \(format) -O raw \(path) NEW`"
                         output.printMessage(
                             "\(path) is in \(format) format, and was imported into '\(spec)' unconverted: a "
-                                + "virtual machine needs raw data, from `qemu-img convert -f \(format) -O raw \(path) "
-                                + "NEW`")
+                                + "virtual machine needs raw data, from \(advice)")
                     case .complete:
                         try await ImageImport.importHistory(file, to: spec.image, pool, request, grain, report)
                     }

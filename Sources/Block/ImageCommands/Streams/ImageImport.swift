@@ -32,7 +32,8 @@ enum ImageImport {
                     found.order = order
                 case .stripeUnit(let unit): found.stripeUnit = unit
                 case .stripeCount(let count): found.stripeCount = count
-                case .features: continue
+                case .features(let bits):
+                    found.features = Set(ImageFeature.all(in: bits)).intersection([.exclusiveLock, .deepFlatten])
                 case .metadata(let key, let value): metadata.append(Metadata(key: key.text, value: String(value)))
                 case .diffs, .diff, .end: return record
                 }
@@ -40,7 +41,11 @@ enum ImageImport {
             return nil
         }
         guard case .diffs? = header else { throw truncationError(file) }
-        let options = try request.options(like: found.model(order: request.order))
+        var options = try request.options(like: found.model(order: request.order))
+        options.features = options.features ?? found.features
+        if request.features == nil, !request.isShared, found.features?.contains(.exclusiveLock) == false {
+            Notice.printMessage("like its source, the image lacks exclusive-lock, so several clients can write at once")
+        }
         // The first diff contains the size.
         try await createAndFillImage(name, pool, ImageLimits.size.lowerBound, options) { [metadata] creator in
             try await Images(creator).setMetadata(metadata, of: name)

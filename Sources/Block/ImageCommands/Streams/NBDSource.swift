@@ -23,9 +23,9 @@ final class NBDSource: ImageSource {
         ["nbd://", "nbds://", "nbd+unix://", "nbds+unix://"].contains { path.hasPrefix($0) }
     }
 
-    init(_ uri: String) throws(CommandError) {
-        path = uri
-        guard let connection = nacre_nbd_connect(uri) else { throw Self.failure(uri) }
+    init(_ uri: String, called name: String? = nil) throws(CommandError) {
+        path = name ?? uri
+        guard let connection = nacre_nbd_connect(uri) else { throw Self.failure(name ?? uri) }
         let size = nacre_nbd_size(connection)
         guard size >= 0 else {
             let failure = Self.failure(uri)
