@@ -26,7 +26,8 @@ import Testing
     /// The modules outside the libraries and off the data path, in addition to the area Monitor.
     private static let packageModules: Set<String> = [
         "BackupCommands", "BackupFormat", "Backups", "BuiltInClasses", "CSICommands", "CSIController", "CSINode",
-        "CSISupervisor", "CSIVolumes", "CSIWire", "CephClasses", "ClassLoader", "CommandSupport", "Commands", "Console",
+        "CSISupervisor", "CSIVolumes", "CSIWire", "CephClasses", "CephImport", "ClassLoader", "CommandSupport",
+        "Commands", "Console",
         "Daemons",
         "Dashboard", "DashboardCommands", "DashboardServer", "DashboardViews", "GRPC", "ImageCommands", "KernelMapping",
         "PageFiles", "Reports", "S3Commands", "StoreCheck", "Viewers",

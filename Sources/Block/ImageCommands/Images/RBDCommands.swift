@@ -12,7 +12,7 @@ struct RBDCommand: AsyncParsableCommand {
         subcommands: [
             Create.self, List.self, Info.self, Status.self, Resize.self, Remove.self, SnapshotCommand.self,
             LockCommand.self, AttachmentCommand.self, DisconnectCommand.self, Pools.self, Clone.self, Children.self,
-            Flatten.self, Export.self, Import.self,
+            Flatten.self, Export.self, Import.self, MoveInCommand.self,
             ExportDiff.self,
             ImportDiff.self, MergeDiffs.self, Copy.self, Deep.self, Usage.self, Diff.self, Sparsify.self, Bench.self,
             BenchWrite.self,

@@ -46,6 +46,8 @@ public struct ImageOptions: Hashable, Sendable {
     public var isShared = false
     /// Whether a clone copies whole objects, which Ceph's clients need, or blocks; nil leaves that to the pool.
     public var clonesWholeObjects: Bool?
+    /// True if the image cannot be opened before `ImageCreator.finishCreation`, which a later command may call.
+    package var staysIncomplete = false
     /// The default if the pool has no such setting.
     package var prefersWholeObjects = false
     /// The base-2 logarithm of the object size, within `ImageLimits.order`.

@@ -59,7 +59,7 @@ package struct ImageCreator: Sendable {
         try await store.perform(
             [.create(exclusive: true), .setOmap(entries: header.entries)], on: ImageNaming.header(id), name)
         try await prepare(id)
-        try await finishCreation(id, name)
+        if !options.staysIncomplete { try await finishCreation(id, name) }
         return ImageInfo(name: name, id: id, header: header)
     }
 
@@ -72,7 +72,7 @@ package struct ImageCreator: Sendable {
     }
 
     /// Step 4: makes the image visible.
-    func finishCreation(_ id: String, _ name: Name) async throws(RBDError) {
+    package func finishCreation(_ id: String, _ name: Name) async throws(RBDError) {
         let isOwn = try await store.performGuarded(
             [
                 .compareOmap(key: ImageNaming.claimedID, expected: Bytes(id)),

@@ -58,6 +58,7 @@ package struct ImageRemover: Sendable {
             // The snapshots of an incomplete image were never visible.
             if !claim.isCreating { try await requireNoSnapshots(of: info, exceptScheduled: true) }
             if !claim.isCreating { try await clients.refreshClients(of: info) }
+            if claim.isCreating, !header.snapshots.isEmpty, let refusal = try await refusalForClones(of: info) { throw refusal }
             try await markAsRemoving(claim.id, name, ImageNaming.number(header.snapshotSequence))
             do throws(RBDError) {
                 // A snapshot may have been cloned or protected before the mark.
@@ -176,13 +177,7 @@ package struct ImageRemover: Sendable {
     func refusal(of info: ImageInfo, for left: [ImageSnapshot]) async throws(RBDError) -> RBDError {
         // A client that is copying the image will finish soon, so report the image as busy.
         if left.contains(where: \.isOfCopy) { try await clients.requireNoWatchers(info.id, info.name) }
-        let children = try await ImageClones(store).children(of: info)
-        guard children.isEmpty else {
-            return RBDError(
-                errno: Errno.notEmpty,
-                "image '\(store.displayName(info.name))' has snapshots with clones: remove or flatten \(await ImageClones(store).describeClones(children)) first"
-            )
-        }
+        if let refusal = try await refusalForClones(of: info) { return refusal }
         let advice =
             left.allSatisfy(\.isOfGroup)
             ? "'group snap rm', which also removes those of the group's other images. 'trash mv' keeps them"
@@ -190,6 +185,15 @@ package struct ImageRemover: Sendable {
         return RBDError(
             errno: Errno.notEmpty,
             "image '\(store.displayName(info.name))' has \(left.count) snapshots: remove them first with \(advice)")
+    }
+
+    private func refusalForClones(of info: ImageInfo) async throws(RBDError) -> RBDError? {
+        let children = try await ImageClones(store).children(of: info)
+        guard !children.isEmpty else { return nil }
+        return RBDError(
+            errno: Errno.notEmpty,
+            "image '\(store.displayName(info.name))' has snapshots with clones: remove or flatten \(await ImageClones(store).describeClones(children)) first"
+        )
     }
 
     /// Removes an image whose creation never finished. Also removes the name, if the name still refers to this image.

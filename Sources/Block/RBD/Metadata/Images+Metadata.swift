@@ -52,7 +52,7 @@ extension Images {
         try await store.perform([.removeOmap(keys: [ImageNaming.metadataKey(key)])], on: ImageNaming.poolSettings, "")
     }
 
-    private static func metadataEntry(_ key: String, _ value: String) throws(RBDError) -> KeyValue {
+    package static func metadataEntry(_ key: String, _ value: String) throws(RBDError) -> KeyValue {
         guard (1...ImageLimits.metadataKeyBytes).contains(key.utf8.count) else {
             throw .invalid("a key of \(key.utf8.count) bytes: give 1 to \(ImageLimits.metadataKeyBytes)")
         }

@@ -261,6 +261,7 @@ EXCLUDED = {
     "runs the code of another row": (
         *("rbd bench-write", "rbd task add", "rbd mirror pool resync", "rbd mirror pool disable", "backup serve"),
     ),
+    "needs a second cluster": ("rbd move-in",),
     "runs until it is ended": ("rbd watch",),
     "is refused": ("rbd encryption", "rbd journal", "rbd mirror mirror", "rbd mirror pool mirror"),
 }
