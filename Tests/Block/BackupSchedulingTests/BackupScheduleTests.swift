@@ -114,7 +114,7 @@ import Wire
         _ = try await schedule.runIfDue(try await schedule.jobs(updating: true)[0]) { _ in
             throw RBDError(errno: Errno.inputOutput, "the target is full")
         }
-        #expect(try await problems(schedule) == [.init(.backupFailed, "vms/a to t: the target is full")])
+        #expect(try await problems(schedule) == [.init(.backupFailed, "vms/a to t: the target is full").about("t")])
         #expect(try await work(schedule) == [])
         journal.pass(minutes: 1)
         #expect(try await work(schedule) == ["a auto-2027-01-15-0900"])
@@ -126,7 +126,7 @@ import Wire
         journal.pass(minutes: 88)
         #expect(try await problems(schedule) == [])
         journal.pass(minutes: 1)
-        #expect(try await problems(schedule) == [.init(.backupLate, "vms/a to t: due at 2027-01-15T09:00:00+0000")])
+        #expect(try await problems(schedule) == [.init(.backupLate, "vms/a to t: due at 2027-01-15T09:00:00+0000").about("t")])
     }
 
     @Test func findingsLastUntilTheNextRun() async throws {
@@ -137,7 +137,7 @@ import Wire
             outcome.problems = [.init(.backupDamaged, "a manifest")]
             return outcome
         }
-        #expect(try await problems(schedule) == [.init(.backupDamaged, "a manifest")])
+        #expect(try await problems(schedule) == [.init(.backupDamaged, "a manifest").about("t")])
         journal.pass(minutes: 60)
         _ = try await work(schedule)
         #expect(try await problems(schedule) == [])
