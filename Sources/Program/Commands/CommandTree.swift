@@ -19,7 +19,7 @@ package enum CommandTree {
 
     /// The commands that are listed last.
     package static let others: [any ParsableCommand.Type] =
-        [UpgradeCommand.self, MaintenanceLockCommand.self, ReportCommand.self]
+        [UpgradeCommand.self, MaintenanceLockCommand.self, WholeClusterCommand.self, ReportCommand.self]
         + ClusterCommands.subcommands("").filter { $0._commandName != ReportCommand._commandName }
         + CephCommandGroups.all
 

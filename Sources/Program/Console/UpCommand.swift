@@ -30,6 +30,8 @@ struct UpCommand: AsyncParsableCommand {
             `systemctl enable --now nacre`.
             """)
     var setup = false
+    @Flag(help: "With --setup: succeed without a change if the host is set up with these options already.")
+    var ifNeeded = false
     @Flag(
         help: """
             Only do what needs root before each start of the service: mount the disks of OSDs, and make the cluster \
@@ -137,6 +139,7 @@ struct UpCommand: AsyncParsableCommand {
         for word in location where word.split(separator: "=").count != 2 {
             throw ValidationError("--location is '\(word)': give TYPE=NAME, such as datacenter=a")
         }
+        if ifNeeded, !setup { throw ValidationError("--if-needed is for a setup: give --setup") }
         if only != nil, setup { throw ValidationError("--setup starts all daemons: leave out --only") }
         if setup, geteuid() != 0 { throw ValidationError("--setup is for a service of this host: run it as root") }
     }
@@ -174,11 +177,16 @@ struct UpCommand: AsyncParsableCommand {
         up.isSetup = setup
         (up.encrypts, up.clusterNetwork, up.ports) = (encryption.encrypt, clusterNetwork, ports)
         if setup, up.isService { try refuseUnsavedOptions() }
+        try up.avoidPortsOfCeph(
+            isPortGiven: monListen.flatMap { try? Endpoint(reading: $0, defaultPort: 1) }.map { $0 == up.monitorListen }
+                ?? false)
+        if ifNeeded, try up.isSetUpAlready() { return announce("unchanged: this host is set up already") }
+        let metricsPort = up.isBesideCeph ? MetricsServer.portBesideCeph : MetricsServer.port
         if startServices { return try await up.startServices() }
         up.nbd.predecessor = Predecessor()
         let isSuccessor = up.nbd.predecessor != nil
         if let only {
-            let address = try MetricsServer.ListenAddress(metrics.metricsListen, port: MetricsServer.port)
+            let address = try MetricsServer.ListenAddress(metrics.metricsListen, port: metricsPort)
             return try await ProcessRunner.run(
                 as: only.name, metrics: MetricsServer(up.metricsAddress(of: only, given: address)),
                 isSuccessor: isSuccessor, announce: announce
@@ -187,7 +195,8 @@ struct UpCommand: AsyncParsableCommand {
             }
         }
         try await ProcessRunner.run(
-            as: "up", last: "ready", endsWhenReady: setup, metrics: metrics.listener(), isSuccessor: isSuccessor,
+            as: "up", last: "ready", endsWhenReady: setup, metrics: metrics.listener(port: metricsPort),
+            isSuccessor: isSuccessor,
             announce: announce
         ) { [up] in
             try await up.start($0)

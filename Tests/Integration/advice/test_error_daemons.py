@@ -271,3 +271,23 @@ def test_advice_works_for_older_copy_of_a_disk_on_another_host(hosts, workspace)
     nacre(*lost, "--yes-i-really-mean-it")
     run_once(second, "older")
     check_object(nacre)
+
+
+def test_advice_of_the_diagnosis_works(own_cluster, workspace):
+    cluster = own_cluster()
+    nacre = cluster.nacre
+
+    def follow_diagnosis(command):
+        follow(nacre, wait_until(command, lambda: f"`nacre {command}" in (text := nacre("status")) and text), command)
+
+    store_object(nacre, workspace)
+    for stop, advice in ("osd pause", "osd unpause"), ("cluster stop", "cluster start"), ("osd out 2", "osd in"):
+        nacre(*stop.split())
+        follow_diagnosis(advice)
+        wait_until("the cluster is healthy", lambda: nacre("health").startswith("HEALTH_OK"))
+    nacre("osd", "set", "norecover")
+    cluster.stop("osd.2")
+    store_object(nacre, workspace)
+    cluster.start_again("osd.2")
+    follow_diagnosis("osd unset")
+    wait_until("the cluster is healthy", lambda: nacre("health").startswith("HEALTH_OK"))

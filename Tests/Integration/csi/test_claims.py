@@ -41,3 +41,5 @@ def test_claims_are_listed_and_bound(controller, cluster, pool):
     assert "not the image of a claim" in bind.error("unclaimed", status=errno.ENOENT)
     nacre("rbd", "image-meta", "set", f"{pool}/copy", "csi.storage.k8s.io/pvc/name", 'a", b: "')
     assert "is not valid" in bind.error("copy", status=errno.EINVAL)
+    nacre("rbd", "image-meta", "set", f"{pool}/copy", "csi.storage.k8s.io/pvc/name", "other")
+    assert len(list(yaml.safe_load_all(bind("copy")))) == 2

@@ -30,7 +30,7 @@ mount -t proc proc proc && mount -t sysfs -o ro sys sys && mount -t cgroup2 grou
 mount -t tmpfs run run && mount --bind "$3" dev
 mount -t devpts -o newinstance,ptmxmode=666 pts dev/pts
 mkdir -p old && pivot_root . old && umount -l /old && mount --make-rshared /
-exec env -i container=nacre /sbin/init
+exec env -i container=nacre /usr/bin/setpriv --bounding-set -sys_boot /sbin/init
 """
 DEVICES = {"null": (1, 3), "zero": (1, 5), "full": (1, 7), "random": (1, 8), "urandom": (1, 9), "tty": (5, 0)}
 

@@ -1,6 +1,7 @@
 import ClusterMap
 import ClusterState
 import Protocol
+import Reports
 import Wire
 
 /// Says what missing, unreachable and slow OSDs do to the data and its clients. They are one problem, because an outage
@@ -87,8 +88,10 @@ struct AvailabilityDiagnosis {
             needed.formUnion(view.map.osdsInOrder.filter(\.record.isAutomaticallyOut).map(\.id))
         }
         let half = HalfFailures(view, parts), failed = parts.causes(needed: needed) + [half.network].compactMap(\.self)
+        let isStopped = view.records[Bytes("key/" + ClusterStopKey.name)] != nil
         let pause = Cause(
-            text: "the OSDs are paused", remedy: "Run `nacre osd unpause`.", subjects: ["pause"],
+            text: isStopped ? "the cluster is stopped" : "the OSDs are paused",
+            remedy: isStopped ? "Run `nacre cluster start`." : "Run `nacre osd unpause`.", subjects: ["pause"],
             checks: ["OSDMAP_FLAGS"],
             delaysRequests: true)
         return (isPaused(findings) ? [pause] : []) + failed + shortage(symptoms)

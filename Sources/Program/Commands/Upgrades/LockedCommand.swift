@@ -36,7 +36,7 @@ package struct LockedCommand: Sendable {
     }
 
     /// Whether the system is shutting down, or has a shutdown scheduled.
-    private static var isHostStopping: Bool {
+    static var isHostStopping: Bool {
         access("/run/systemd/shutdown/scheduled", F_OK) == 0
             || Subprocess.run(["systemctl", "is-system-running"])?.lastLine == "stopping"
     }

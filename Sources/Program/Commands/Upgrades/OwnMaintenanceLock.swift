@@ -101,6 +101,22 @@ package struct OwnMaintenanceLock: Sendable {
         }
     }
 
+    enum Departure { case mayStop, followsOtherHost, isNeeded }
+
+    /// Asks once whether the whole host may stop. If so, it has the lock until it is back.
+    func requestDeparture(of all: HostDaemons) async throws(CommandError) -> Departure {
+        let locks: [MaintenanceLock] = try await administration.report("turn show")
+        if let holder = locks.first?.host { return holder == host ? .mayStop : .followsOtherHost }
+        guard try await refusal(toStop: all) == nil else { return .isNeeded }
+        switch try await requestLock(all, restarts: true, stopping: true) {
+        case .granted, .unknown: return .mayStop
+        case .waits, .silent:
+            // Another host may have been faster.
+            let now: [MaintenanceLock] = try await administration.report("turn show")
+            return now.isEmpty ? .isNeeded : .followsOtherHost
+        }
+    }
+
     /// Prints each reason once while it lasts.
     private func printOnce(_ reasons: [String], _ printed: inout Set<String>) {
         for reason in reasons where !printed.contains(reason) { administration.output.printMessage("waits: \(reason)") }

@@ -56,6 +56,20 @@ def upgrade(a):
         assert a.system.run("readlink", f"/proc/{pid}/exe") == "/usr/bin/nacre\n", f"{name} runs the old program"
 
 
+@deck.add("cluster stop")
+def stop_cluster(a):
+    """It is refused while an image is mapped."""
+    prepare_for_restart(a)
+    if a.run():
+        a.perform("cluster start")
+
+
+@deck.add("cluster start", "cluster leave")
+def start_or_leave(a):
+    """A host that is not shutting down does not leave."""
+    a.run(succeeds=True, is_repeatable=True)
+
+
 @deck.add("turn run")
 def take_turn(a):
     prepare_for_restart(a)
