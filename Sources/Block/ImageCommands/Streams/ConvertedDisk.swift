@@ -57,7 +57,7 @@ struct ConvertedDisk {
         guard let info else { throw refusal("qemu-img has not described it") }
         let extents = info["format-specific"]?["data"]?["extents"]?.elements ?? []
         for extent in extents { _ = try permitted(extent["filename"]?.scalar ?? "", of: "./", "extent") }
-        if let size = references.describedSize, size != info["virtual-size"]?.scalar.flatMap({ UInt64($0) }) {
+        if let size = references.describedSize, size != Self.number(info["virtual-size"]) {
             throw refusal("QEMU skips extents of \(path) that are not RW or are ZERO: export the disk again")
         }
         // A file that was cut off would read as zeros. Status 3 means leaked space, which harms no data.
@@ -65,8 +65,8 @@ struct ConvertedDisk {
             let reason = end.text.split(whereSeparator: \.isNewline).first ?? ""
             throw refusal("\(path) is damaged or cut off, as `qemu-img check` says: \(reason)")
         }
-        if format == .qcow2 { try requireLength(of: dataFile, try endOfData(in: alone)) }
-        for extent in extents { try requireComplete(extent) }
+        let parts = extents.map { ($0["filename"]?.scalar ?? "", Self.number($0["virtual-size"]) ?? 0) }
+        try requireComplete(alone, parts: parts.isEmpty ? [(dataFile, .max)] : parts)
         if let name = info["backing-filename"]?.scalar {
             let backing = try permitted(name, of: path, "backing file")
             guard let kind = info["backing-filename-format"]?.scalar.map(Format.init) ?? (format == .vmdk ? .vmdk : nil)
@@ -79,32 +79,28 @@ struct ConvertedDisk {
         return .object(options)
     }
 
-    private func requireComplete(_ extent: JSONValue) throws(CommandError) {
-        let file = extent["filename"]?.scalar ?? ""
-        guard extent["cluster-size"] != nil else {
-            return try requireLength(of: file, extent["virtual-size"]?.scalar.flatMap { UInt64($0) } ?? 0)
-        }
-        let options: JSONValue = .object(["driver": .text("vmdk"), "file": try Self.node(of: file), "backing": .null])
-        try requireLength(of: file, try endOfData(in: Self.specification(of: options)))
-    }
-
-    /// The highest position in its file at which a disk has data that is not compressed.
-    private func endOfData(in disk: String) throws(CommandError) -> UInt64 {
-        var end: UInt64 = 0
-        for line in try run(["qemu-img", "map", "--output=json", disk]).utf8.split(separator: UInt8(ascii: "\n")) {
-            let entry = JSONValue(parsing: Bytes(Array(line.drop { $0 != UInt8(ascii: "{") }.prefix { $0 != UInt8(ascii: "}") }) + "}".utf8))
-            guard entry?["data"] == .flag(true), let offset = entry?["offset"]?.scalar.flatMap({ UInt64($0) }),
-                let length = entry?["length"]?.scalar.flatMap({ UInt64($0) })
+    /// Throws if a file ends before its last data. `parts` are the files in the order of the disk, with their shares of it.
+    private func requireComplete(_ disk: String, parts: [(file: String, size: UInt64)]) throws(CommandError) {
+        var (needed, index, partStart) = (parts.map { _ in UInt64(0) }, 0, UInt64(0))
+        // Each line has one object. Compressed data has no offset, and cannot be read if it is cut off.
+        for line in try run(["qemu-img", "map", "--output=json", disk]).split(separator: "\n") {
+            let entry = JSONValue(parsing: Bytes(line.drop { $0 != "{" }.prefix { $0 != "}" } + "}"))
+            guard entry?["data"] == .flag(true), let start = Self.number(entry?["start"]),
+                let offset = Self.number(entry?["offset"]), let length = Self.number(entry?["length"])
             else { continue }
-            end = max(end, offset + length)
+            while index + 1 < parts.count, start - partStart >= parts[index].size {
+                partStart += parts[index].size
+                index += 1
+            }
+            needed[index] = max(needed[index], offset + length)
         }
-        return end
+        for ((file, _), end) in zip(parts, needed) {
+            guard let size = try InputFile(file).size, (size + 511) / 512 * 512 < end else { continue }
+            throw refusal("\(file) is cut off: it has \(size) of \(end) bytes")
+        }
     }
 
-    private func requireLength(of file: String, _ needed: UInt64) throws(CommandError) {
-        guard let size = try InputFile(file).size, (size + 511) / 512 * 512 < needed else { return }
-        throw refusal("\(file) is cut off: it has \(size) of \(needed) bytes")
-    }
+    private static func number(_ value: JSONValue?) -> UInt64? { value?.scalar.flatMap { UInt64($0) } }
 
     /// The path of a file that `owner` names. A colon would select one of QEMU's protocols.
     private func permitted(_ name: String, of owner: String, _ role: String) throws(CommandError) -> String {
