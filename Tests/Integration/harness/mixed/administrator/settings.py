@@ -107,6 +107,12 @@ def set_webhook(a):
         wait_until("the webhook is called", lambda: len(a.receiver.calls) > before)
 
 
+@deck.add("webhook rm", "webhook status", "webhook test")
+def use_webhook(a):
+    """There may be no receiver."""
+    a.run()
+
+
 @deck.add("csi manifest")
 def print_manifest(a):
     """Pods cannot reach a cluster on loopback."""
