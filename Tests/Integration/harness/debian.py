@@ -57,10 +57,6 @@ exec agent
 AGENT_UNIT = "[Unit]\nDefaultDependencies=no\n[Service]\nExecStart=/usr/local/sbin/agent\n"
 
 
-def debian_root():
-    return prepare("prepare-debian")
-
-
 def build_package(workspace, program=NACRE):
     """Packages a program with the tools of the sources that it was built from."""
     directory = workspace / workspace.unused_name("package")
@@ -72,14 +68,14 @@ def build_package(workspace, program=NACRE):
     return next(directory.glob("nacre_*.deb"))
 
 
-def new_root(workspace, name, package):
-    """A writable view of the cached Debian, with the package installed."""
+def new_root(workspace, name, package, base="prepare-debian"):
+    """A writable view of the Debian that the script `base` caches, with the package installed."""
     stem = workspace.unused_name(name)
     root, upper, work = (workspace / f"{stem}.{part}" for part in ("root", "upper", "work"))
     for directory in root, upper, work:
         directory.mkdir()
     run = Command(workspace)
-    run("mount", "-t", "overlay", "-o", f"lowerdir={debian_root()},upperdir={upper},workdir={work}", "overlay", root)
+    run("mount", "-t", "overlay", "-o", f"lowerdir={prepare(base)},upperdir={upper},workdir={work}", "overlay", root)
     unmount_at_exit(workspace, root)
     # A debug build needs the libraries of the toolchain.
     for library in re.findall(r"/\S*/swift/\S+", run("ldd", NACRE)):
@@ -97,6 +93,7 @@ class System:
     """The commands of a running system. `run` executes a program there, as root."""
 
     run = None
+    base = "prepare-debian"
 
     @property
     def nacre(self):
@@ -148,7 +145,7 @@ class Container(System):
 
     def __init__(self, workspace, host, package):
         self.workspace, self.host, self.name, self.address = workspace, host, host.name, host.address
-        self.root = new_root(workspace, host.name, package)
+        self.root = new_root(workspace, host.name, package, self.base)
         # An overlay does not suit the stores.
         self.data, self.devices = self.root.with_suffix(".data"), self.root.with_suffix(".dev")
         self.plugged = {}
@@ -243,7 +240,7 @@ class Machine(System):
         self.name, self.address = f"host{number}", f"10.77.1.{number}"
         self.drives = [workspace / f"{self.name}.drive{index}" for index in range(drives)]
         self.run = Command(self)
-        self.root = new_root(workspace, self.name, package)
+        self.root = new_root(workspace, self.name, package, self.base)
         network = f"[Match]\nType=ether\n[Network]\nAddress={self.address}/24\nLinkLocalAddressing=no\n"
         (self.root / "etc/systemd/network/cluster.network").write_text(network)
         (self.root / "etc/systemd/system/agent.service").write_text(AGENT_UNIT)

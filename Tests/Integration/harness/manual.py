@@ -25,10 +25,17 @@ class Page:
         (line,) = (line for block in self.blocks(title) for line in block if words in line)
         return line
 
+    def file(self, title, start):
+        """The only block of a section that starts with these words, as one text with its indentation."""
+        (block,) = (block for block in self.sections[title].split("```\n")[1::2] if block.startswith(start))
+        return self._with_values(block)
+
     def _command(self, line):
-        line = line.partition("  ")[0]
+        return self._with_values(line.partition("  ")[0])
+
+    def _with_values(self, text):
         examples = "|".join(map(re.escape, self.values))
-        return re.sub(examples, lambda example: self.values[example[0]], line) if examples else line
+        return re.sub(examples, lambda example: self.values[example[0]], text) if examples else text
 
 
 class Shells(dict):

@@ -1,0 +1,1 @@
+"""Hosts with libvirt, Proxmox's storage plugin or Incus, and guests that verify their disks."""
