@@ -38,6 +38,7 @@ def pytest_addoption(parser):
     group.addoption("--group", help="run only the tests that are marked `soak` with this name")
     group.addoption("--real-ceph", help="the configuration file of a real Ceph; the suite against-ceph gives it")
     group.addoption("--openstack", help="the directory with OpenStack's packages; the suite openstack gives it")
+    group.addoption("--proxmox", help="the directory with Proxmox's storage library; the suite proxmox gives it")
     group.addoption("--kubernetes", help="the directory with Kubernetes' programs; the suite kubernetes gives it")
 
 
@@ -49,7 +50,7 @@ def soak_group(item):
 
 def is_selected(config, item):
     # Tests with one of these marks run only with the option of the same name.
-    marks = ("real_ceph", "openstack", "kubernetes")
+    marks = ("real_ceph", "openstack", "proxmox", "kubernetes")
     if any(item.get_closest_marker(mark) and not config.getoption(mark) for mark in marks):
         return False
     return config.getoption("soak") or soak_group(item) == config.getoption("group")
