@@ -29,7 +29,8 @@ public struct RBDError: Error, Hashable, Sendable, CustomStringConvertible {
 
     static func incomplete(_ image: String) -> RBDError {
         RBDError(
-            errno: Errno.noEntry, "image '\(image)' was not completely created or removed: create it again or remove it"
+            errno: Errno.noEntry,
+            "image '\(image)' was not completely created or removed: create it again, remove it, or end its move with 'rbd move-in --finish'"
         )
     }
 

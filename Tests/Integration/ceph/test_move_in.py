@@ -79,7 +79,7 @@ def test_pool_moves_while_it_is_in_use(move):
         clone.metadata_set("owner", "web")
         clone.write(b"first", 4096)
         assert {row["state"] for row in move.run.json()} == {"copied"}
-        move.new.refused("export", f"{move.target}/a-clone", "-", status=errno.ENOENT)
+        assert "--finish" in move.new.refused("export", f"{move.target}/a-clone", "-", status=errno.ENOENT)
         clone.discard(256 * KIB, 256 * KIB)
         clone.create_snap("monday")
         clone.write(b"second", MIB)
