@@ -36,7 +36,7 @@ def test_paths_in_shell_scripts_exist():
 def test_commands_of_suites_are_executable():
     names = {name for suite in table.load() for name in re.findall(r"\b(?:tools|Tests)/[\w./-]+", suite.command)}
     assert names
-    assert [name for name in names if not os.access(TOP / name, os.X_OK)] == []
+    assert [name for name in names if not os.access(TOP / name, os.R_OK if name.endswith(".plan") else os.X_OK)] == []
 
 
 def test_runners_of_suites_load_their_libraries_from_any_directory(tmp_path):
