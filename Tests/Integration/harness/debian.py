@@ -32,6 +32,15 @@ mount -t devpts -o newinstance,ptmxmode=666 pts dev/pts
 mkdir -p old && pivot_root . old && umount -l /old && mount --make-rshared /
 exec env -i container=nacre /usr/bin/setpriv --bounding-set -sys_boot /sbin/init
 """
+# A shutdown ends here, once all services have stopped. Its last stage would work on a kernel that is not the container's.
+POWER_OFF_UNIT = """[Unit]
+DefaultDependencies=no
+Requires=shutdown.target final.target
+After=shutdown.target final.target
+[Service]
+Type=oneshot
+ExecStart=touch /is-off
+"""
 DEVICES = {"null": (1, 3), "zero": (1, 5), "full": (1, 7), "random": (1, 8), "urandom": (1, 9), "tty": (5, 0)}
 
 # Runs each line that arrives, and answers with the exit status and the output.
@@ -192,6 +201,16 @@ class Container(System):
         process = Path(f"/proc/{self.process.child.pid}")
         is_unshare = (process / "cmdline").read_text().startswith("unshare\0--fork\0")
         return is_unshare and (process / "task" / process.name / "children").read_text().strip()
+
+    def begin_power_off(self):
+        (self.root / "etc/systemd/system/systemd-poweroff.service").write_text(POWER_OFF_UNIT)
+        self.systemctl("daemon-reload")
+        self.systemctl("start", "--no-block", "--job-mode=replace-irreversibly", "poweroff.target")
+
+    def wait_for_power_off(self):
+        wait_until(f"{self.name} has shut down", (self.root / "is-off").exists, MACHINE_TIMEOUT)
+        (self.root / "is-off").unlink()
+        self.cut_power()
 
     def cut_power(self):
         self.process.kill()

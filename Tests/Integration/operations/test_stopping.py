@@ -39,7 +39,7 @@ def test_cluster_stops_after_its_guests_and_starts_with_all_osds(own_cluster):
 @pytest.mark.soak("services")
 @pytest.mark.timeout(900)
 def test_hosts_that_power_off_wait_for_the_last_guest(workspace, hosts, package):
-    first, second, third = systems = start_cluster(workspace, hosts, package)
+    first, second, third = start_cluster(workspace, hosts, package)
     first.nacre("rbd", "create", "--size", "4M", "vm")
     # The client runs outside, because the systems have no QEMU.
     guest = nbd.NBD()
@@ -50,17 +50,18 @@ def test_hosts_that_power_off_wait_for_the_last_guest(workspace, hosts, package)
     third.sh("systemctl daemon-reload", "systemctl start incus")
     guest.pwrite(b"first", 0)
 
-    third.systemctl("poweroff", "--no-block")
-    first.systemctl.attempt("poweroff")
-    first.process.wait(200)
-    second.systemctl.attempt("poweroff")
-    wait_until("the second host waits", lambda: "waits, because 'rbd/vm'" in second.run("journalctl", "-u", "nacre-shutdown"))
+    third.begin_power_off()
+    first.begin_power_off()
+    first.wait_for_power_off()
+    second.begin_power_off()
+    wait_until(
+        "the second host waits", lambda: "waits, because 'rbd/vm'" in second.run("journalctl", "-u", "nacre-shutdown")
+    )
     guest.pwrite(b"last!", 0)
     guest.shutdown()
     third.run("touch", "/run/guest-ended")
-    for system in systems:
-        system.process.wait(200)
-        system.cut_power()
+    for system in second, third:
+        system.wait_for_power_off()
 
     for system in first, second:
         system.boot()
