@@ -11,7 +11,7 @@ struct ImageCopy {
 
     private let source: SourceImage
     private let pool: RADOSPool
-    
+
     private let pacer: Pacer
     private let info: ImageInfo
     private var record: MoveRecord

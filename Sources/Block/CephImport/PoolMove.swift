@@ -71,7 +71,8 @@ package struct PoolMove: Sendable {
             }
             moves.append(
                 PoolMove(
-                    source: source, cluster: cluster, pool: pool, targetPool: target.pool, options: options, pacer: pacer, step: step,
+                    source: source, cluster: cluster, pool: pool, targetPool: target.pool, options: options,
+                    pacer: pacer, step: step,
                     notice: notice))
         }
         return moves
@@ -218,7 +219,9 @@ package struct PoolMove: Sendable {
     }
 
     /// Creates the incomplete copy.
-    private func begin(_ image: SourceImage, _ state: CephImageState, _ copies: [Bytes: MovedImage]) async throws -> MovedImage? {
+    private func begin(_ image: SourceImage, _ state: CephImageState, _ copies: [Bytes: MovedImage]) async throws
+        -> MovedImage?
+    {
         guard try await MovedImage(image.name, in: store) == nil else {
             throw RBDError(
                 errno: EEXIST, "image '\(store.displayName(image.name))' is the copy of another image: remove it first")

@@ -126,7 +126,10 @@ import Wire
         journal.pass(minutes: 88)
         #expect(try await problems(schedule) == [])
         journal.pass(minutes: 1)
-        #expect(try await problems(schedule) == [.init(.backupLate, "vms/a to t: due at 2027-01-15T09:00:00+0000").about("t")])
+        #expect(
+            try await problems(schedule) == [
+                .init(.backupLate, "vms/a to t: due at 2027-01-15T09:00:00+0000").about("t")
+            ])
     }
 
     @Test func findingsLastUntilTheNextRun() async throws {

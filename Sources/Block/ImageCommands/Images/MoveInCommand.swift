@@ -78,7 +78,9 @@ struct MoveInCommand: AsyncParsableCommand {
                 for move in moves {
                     try await move.run(cancels: cancel) { label, result in
                         let error: CommandError? =
-                            if case .failure(let error) = result { Self.naming(label, CommandError(error)) } else { nil }
+                            if case .failure(let error) = result { Self.naming(label, CommandError(error)) } else {
+                                nil
+                            }
                         let row = Row(image: Name(label), state: try? result.get(), error: error?.description)
                         if let state = row.state { output.show(line: "\(label): \(state)") }
                         results.withLock { $0.append((row, error)) }

@@ -58,7 +58,9 @@ package struct ImageRemover: Sendable {
             // The snapshots of an incomplete image were never visible.
             if !claim.isCreating { try await requireNoSnapshots(of: info, exceptScheduled: true) }
             if !claim.isCreating { try await clients.refreshClients(of: info) }
-            if claim.isCreating, !header.snapshots.isEmpty, let refusal = try await refusalForClones(of: info) { throw refusal }
+            if claim.isCreating, !header.snapshots.isEmpty, let refusal = try await refusalForClones(of: info) {
+                throw refusal
+            }
             try await markAsRemoving(claim.id, name, ImageNaming.number(header.snapshotSequence))
             do throws(RBDError) {
                 // A snapshot may have been cloned or protected before the mark.
