@@ -32,7 +32,7 @@ mount -t devpts -o newinstance,ptmxmode=666 pts dev/pts
 mkdir -p old && pivot_root . old && umount -l /old && mount --make-rshared /
 exec env -i container=nacre /usr/bin/setpriv --bounding-set -sys_boot /sbin/init
 """
-# A shutdown ends here, once all services have stopped. Its last stage would work on a kernel that is not the container's.
+# A shutdown ends here, once all services have stopped. Its last stage is meant for a system with its own kernel.
 POWER_OFF_UNIT = """[Unit]
 DefaultDependencies=no
 Requires=shutdown.target final.target
