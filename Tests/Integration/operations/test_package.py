@@ -47,7 +47,7 @@ def test_program_has_the_version_of_the_package(package, run):
 
 
 def test_package_names_the_libraries_that_the_program_loads(package, run):
-    loaded = ("librocksdb7.8 | librocksdb9.10", "liblz4-1", "libnghttp2", "libssl3", "libzstd1")
+    loaded = ("librocksdb7.8 | librocksdb8.9 | librocksdb9.10", "liblz4-1", "libnghttp2", "libssl3", "libzstd1")
     for library in (*loaded, "libisal2", "liburing", "libtcmalloc"):
         assert library in package.field("Depends")
     assert "libnbd0" in package.field("Suggests")
