@@ -33,10 +33,16 @@ import Testing
         expect(admin.page(.identify(0)).number(0, 8), 9)
     }
 
+    @Test func onlyAClosedQueueConnectsAgain() {
+        let host = TestHost()
+        expect(host.add(TestQueue(), .connect(queue: 1)), [.done(0x400c)])
+        host.io.queue.end()
+        expect(host.add(TestQueue(), .connect(queue: 1)), [.done(0, result: 7)])
+    }
+
     @Test func shutdownIsCleanAndWaitsForTheExport() {
         let host = TestHost()
         host.io.queue.end()
-        expect(host.add(TestQueue(), .connect(queue: 1)), [.done(0x400c)])
         host.admin.send(.configure(0x4001))
         expect(host.calls(), ["left", "close"])
         expect(host.admin.send(.status), [.done(0, result: 5)])
