@@ -14,7 +14,7 @@ import Wire
         return try world.command(world.open(.client), number, "config set", ["who": who, "name": name, "value": value])
     }
 
-    /// The settings in the only message; nil if there is no message.
+    /// The settings in the only message, besides the default for the kernel; nil if there is no message.
     private func values(_ messages: [CephMessage]) throws -> [String: String]? {
         guard let message = messages.first else { return nil }
         #expect(messages.count == 1 && message.kind == CephMessage.Kind.settings.rawValue)
@@ -23,6 +23,7 @@ import Wire
             let name = try reader.readString(atMost: 100)
             values[name] = try reader.readString(atMost: 100)
         }
+        #expect(values.removeValue(forKey: "rbd_default_map_options") == "ms_mode=prefer-crc")
         return values
     }
 

@@ -87,7 +87,7 @@ import Testing
         "unmap": .snapshot(), "showmapped": .nothing, "task list": .nothing, "task cancel": .nothing,
         "task add flatten": .image(), "task add remove": .image(), "task add trash remove": .id,
         "task add migration execute": .image(), "task add migration commit": .image(),
-        "task add migration abort": .image(),
+        "task add migration abort": .image(), "move-in": .nothing,
     ]
 
     /// Ways to name the image `a` in the namespace `ns` of the pool `p2`. `NAME` stands for the option that takes the

@@ -58,9 +58,9 @@ struct MoveInCommand: AsyncParsableCommand {
         }
     }
 
-    private static func naming(_ image: String, _ error: CommandError) -> CommandError {
-        guard !error.description.contains("\(image.split(separator: "/").last ?? "")'") else { return error }
-        return CommandError(errno: error.errno, "\(image): \(error.description)")
+    private static func naming(_ label: String, _ error: CommandError) -> CommandError {
+        guard !error.description.contains("\(label.split(separator: "/").last ?? "")'") else { return error }
+        return CommandError(errno: error.errno, "\(label): \(error.description)")
     }
 
     func run() async throws {
