@@ -2,8 +2,10 @@
 
 import contextlib
 import fcntl
+import os
 import re
 import shutil
+from pathlib import Path
 
 import pytest
 from harness.cluster import Cluster
@@ -182,3 +184,18 @@ def test_no_cluster_is_created_where_its_disk_is_not_mounted(workspace):
     Command(workspace, "umount")(mount_point)
     assert f"was on a disk that is not mounted at {mount_point}" in cluster.command.refused("--data", cluster.path)
     assert not cluster.path.exists()
+
+
+def test_monitor_that_starts_alone_keeps_what_others_record_meanwhile(workspace):
+    host = SingleProcess(workspace)
+    host.up("--osds", 1)
+    host.daemons["up"].stop()
+    conf = host.path / "cluster.conf"
+    with open(host.path / "cluster.lock") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        host.command.spawn("mon", "--data", host.path, "--only", "mon")
+        waits = rf"-> FLOCK .*:{os.fstat(lock.fileno()).st_ino} "
+        wait_until("the monitor has read the file", lambda: re.search(waits, Path("/proc/locks").read_text()))
+        conf.write_text(conf.read_text().replace("mon.a, osd.0 ", "osd.7 "))
+    wait_until("the monitor has recorded itself", lambda: "mon.a" in conf.read_text())
+    assert "mon.a, osd.7 " in conf.read_text()

@@ -99,6 +99,15 @@ extension Up {
                 + HostAddresses.all().joined(separator: ", "))
     }
 
+    /// A monitor that runs alone saves only its own entries: other processes may have changed the OSDs since it has read them.
+    private func save(_ member: Membership, _ plan: Plan) throws(CommandError) {
+        guard plan.isOfMonitor else { return try member.save(in: directory) }
+        try Membership.change(in: directory) { stored in
+            (stored.cluster, stored.monitors, stored.monitor) = (member.cluster, member.monitors, member.monitor)
+            (stored.known.monitor, stored.osds) = (member.known.monitor, stored.osds ?? member.osds)
+        }
+    }
+
     // MARK: A single-host cluster
 
     /// Starts the only monitor of a cluster that is new, or that was only for this host until now.
@@ -135,12 +144,12 @@ extension Up {
         guard isOpen else {
             clusterContext.hasOnlyMonitor = true
             member.osds = plan.osds
-            try member.save(in: directory)
+            try save(member, plan)
             return clusterContext
         }
         clusterContext.isOfSeveral = true
         (member.monitor, member.osds) = (.at(address.endpoint), plan.osds)
-        try member.save(in: directory)
+        try save(member, plan)
         if makesKeys {
             clusterContext.settled = { [clusterContext] () async throws(CommandError) in
                 printClientSetup()
@@ -246,7 +255,7 @@ extension Up {
             member.known.monitor = nil
         }
         let host = try await waitForAddress(of: member)
-        if member != found, monitorListen?.isLoopback != true { try member.save(in: directory) }
+        if member != found, monitorListen?.isLoopback != true { try save(member, plan) }
         let monitor = HostMonitor(
             directory: directory, name: plan.monitor, host: host, isWanted: monitorListen != nil,
             isAlone: plan.isOfMonitor, isJoining: token != nil, location: location)

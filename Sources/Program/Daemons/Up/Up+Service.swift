@@ -101,7 +101,7 @@ extension Up {
         if var known = member?.known {
             try OSDDirectories.rename(in: directory, &known, besides: Set(try OSDDisks(in: directory).disks.keys)) {
                 known throws(CommandError) in
-                try Membership.change(in: directory) { $0.known = known }
+                try Membership.change(in: directory) { $0.known.stores = known.stores }
             }
         } else if try !LocalFile.entries(of: directory).contains(where: { $0 == "mon" || $0.hasPrefix("osd.") }) {
             member = try requireMembership()
