@@ -30,7 +30,8 @@ class Scene:
         self.tab.visit()
         self.tab.log_in("admin")
         self.tab.shows("Needs attention", within="h1")
-        wait_until("the images are reported", lambda: cluster.nacre.json("gateway", "ls")[0].get("num_images") == 2)
+        gateways = cluster.nacre.extended("gateway", "ls")
+        wait_until("the images are reported", lambda: any(each.get("num_images") == 2 for each in gateways.json()))
 
     def leads_with(self, name, *texts, state="Clients are stopped"):
         self.tab.shows(*texts, within=".problem")
