@@ -56,7 +56,7 @@ extension ImageDirectory {
                 await prepare(export, for: peer, found)
                 return try await image.loop.submit {
                     guard image.isAttached else { throw OpenFailure(.refused, "attachment \(attachment) was removed") }
-                    let isInUse = others.contains { $0.cookie == image.knownOwner }
+                    let isInUse = others.contains { $0.cookie == image.knownWriter }
                     return ImagePath(
                         export, link, controllerID: id, hostID: hostID, isPreferred: isPreferred && !isInUse)
                 }.get()

@@ -10,8 +10,8 @@ package final class ImagePath: ExportPath, InvariantChecking, @unchecked Sendabl
     package let controllerID: UInt16
     /// True while the host should send its requests here. A preferred path is always optimized.
     private var isOptimized: Bool
-    /// The owner when the path was opened as the preferred one. It stays preferred until the image has another.
-    private var ownerWhilePreferred: UInt64??
+    /// The writer when the path was opened as the preferred one. It stays preferred until its host has another.
+    private var writerWhilePreferred: UInt64??
     package private(set) var size: UInt64
     private let export: ImageExport
     private let link: PathLink
@@ -20,7 +20,7 @@ package final class ImagePath: ExportPath, InvariantChecking, @unchecked Sendabl
 
     /// Call this on the image's event loop.
     init(_ export: ImageExport, _ link: PathLink, controllerID: UInt16, hostID: UniqueID, isPreferred: Bool) {
-        (isOptimized, ownerWhilePreferred) = (isPreferred, isPreferred ? .some(export.image.knownOwner) : nil)
+        (isOptimized, writerWhilePreferred) = (isPreferred, isPreferred ? .some(export.image.knownWriter) : nil)
         (self.export, self.link, self.controllerID, self.hostID) = (export, link, controllerID, hostID)
         (size, isAttached) = (export.size, export.image.isAttached)
         export.image.onStateChange = { [weak self] in self?.update() }
@@ -28,7 +28,7 @@ package final class ImagePath: ExportPath, InvariantChecking, @unchecked Sendabl
     }
 
     package func checkInvariants() {
-        assert(isOptimized || ownerWhilePreferred == nil, "the preferred path is not optimized")
+        assert(isOptimized || writerWhilePreferred == nil, "the preferred path is not optimized")
         link.checkInvariants()
     }
 
@@ -42,7 +42,7 @@ package final class ImagePath: ExportPath, InvariantChecking, @unchecked Sendabl
         // The host reads the state before it confirms, and should then send its other writes here too.
         link.connect(to: controller, on: export.image.loop) { [weak self] in
             self?.isOptimized = true
-            self?.ownerWhilePreferred = nil
+            self?.writerWhilePreferred = nil
         }
         link.onConfirmation = { [weak export] in export?.pathTookOver() }
         export.image.loop.execute { self.update() }
@@ -63,8 +63,8 @@ package final class ImagePath: ExportPath, InvariantChecking, @unchecked Sendabl
             size = image.size
             link.controller?.sizeDidChange()
         }
-        if image.knownOwner != nil, ownerWhilePreferred != image.knownOwner { ownerWhilePreferred = nil }
-        if isOptimized, ownerWhilePreferred == nil, !image.isTakingOrOwning {
+        if image.knownWriter != nil, writerWhilePreferred != image.knownWriter { writerWhilePreferred = nil }
+        if isOptimized, writerWhilePreferred == nil, !image.isTakingOrOwning {
             isOptimized = false
             link.controller?.stateDidChange()
         }

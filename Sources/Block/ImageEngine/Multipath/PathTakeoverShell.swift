@@ -71,4 +71,8 @@ extension ImageSession {
     package var attachmentOptions: ImageAttachment.Options { image.tracker.path?.options ?? .init() }
     package var isBlocklisted: Bool { image.isShutOut }
     package var isTakingOrOwning: Bool { image.isTakingOrOwning }
+    /// The client instance that is known to write for this path's host. Other hosts of a shared image have their own.
+    package var knownWriter: UInt64? {
+        image.tracker.hasExclusiveLock ? image.knownOwner : image.tracker.path?.activeClient
+    }
 }

@@ -14,7 +14,7 @@ package struct PathTracker {
     private let attachment: UInt64
     private let client: UInt64
     /// The client instance of the host's active path, as the header last named it.
-    private var activeClient: UInt64?
+    private(set) var activeClient: UInt64?
     /// No takeover begins before this time. It only grows, until the host has no active path.
     private var backoffEnd: UInt64 = 0
     private var takeoverStart: UInt64 = 0
