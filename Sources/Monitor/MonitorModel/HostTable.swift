@@ -65,7 +65,8 @@ package struct HostTable {
                 hosts.append(Host(name: machine, gateway: name))
             }
         }
-        for member in quorum where member.isMember || member.isReady {
+        // A removed monitor that still runs is heard for a moment whenever it tries to connect.
+        for member in quorum where member.isMember || member.isReady && records.mayVote(member.monitor.name) {
             let address = member.monitor.endpoint.host
             var near = hosts.indices.filter { hosts[$0].addresses.contains(address) }
             // The whole host may be down, so try the last known addresses. This applies only if no running host has the

@@ -90,7 +90,7 @@ import Wire
         // Of two remaining monitors, one stops voting until there is a third.
         #expect(world.map.monitors.map(\.name) == ["a"])
         #expect(try step().waiting == ["mon.opal to be locked out"])
-        world.monitors.remove(at: 1)
+        let removed = world.monitors.remove(at: 1).monitor
 
         let administrator = try #require(try step().administrator?.entry?.secret)
         #expect(keys("client.admin") == [administrator])
@@ -113,6 +113,9 @@ import Wire
         #expect(last.waiting == [] && last.clients == ["client.vms"])
         #expect(last.renewals == ["nacre dashboard user set vms"])
         for (name, old) in zip(names, before) { #expect(keys(name).count == 1 && keys(name).isDisjoint(with: old)) }
+        #expect(try ask("host rm", ["host": "opal"]).errno == ENOENT)
+        // Its monitor still runs, and tries to connect.
+        world.monitors.append(QuorumMember(removed, decides: false, isHere: true, leads: false))
         #expect(try ask("host rm", ["host": "opal"]).errno == ENOENT)
     }
 

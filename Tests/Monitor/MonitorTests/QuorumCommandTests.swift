@@ -128,5 +128,8 @@ import Wire
         let removed = try world.command(client, 3, "mon rm", ["names": "c b"])
         #expect(removed.message == "removed mon.c, mon.b: one monitor decides")
         #expect(world.map.monitors.map(\.name) == ["a"])
+        world.monitors = [member("a"), member("b", decides: false)]
+        let repeated = try world.command(client, 4, "mon rm", ["names": "b"])
+        #expect(repeated.errno == 0 && repeated.message == "removed already: mon.b: one monitor decides")
     }
 }

@@ -108,7 +108,11 @@ enum MonCommands {
             let names = try monitorNames(names)
             var deciding = view.quorum.filter(\.isMember)
             for name in names {
-                guard deciding.contains(where: { $0.monitor.name == name }) else {
+                // A leader that removes itself may lose its reply, and its successor then gets the command again.
+                let isRemoved = view.quorum.contains {
+                    $0.monitor.name == name && !draft.records.isJoiningMonitor($0.monitor)
+                }
+                guard isRemoved || deciding.contains(where: { $0.monitor.name == name }) else {
                     throw CommandFailure(ENOENT, "there is no voting monitor '\(Text.short(name))': see `mon dump`")
                 }
                 deciding.removeAll { $0.monitor.name == name }
@@ -116,8 +120,8 @@ enum MonCommands {
             guard !deciding.isEmpty else {
                 throw CommandFailure(EBUSY, "no voting monitor would be left: `mon add` another first")
             }
-            try setVoters(deciding, &draft)
-            return CommandResult(voterChangeMessage(names, "removed", deciding))
+            let isChange = try setVoters(deciding, &draft)
+            return CommandResult(voterChangeMessage(names, isChange ? "removed" : "removed already:", deciding))
         }
     }
 
