@@ -51,6 +51,8 @@ package struct StoreContents: Hashable, Sendable, Codable {
     package var shards = 0
     /// Objects that belong to no PG of the store, for example after an interrupted import.
     package var unclaimedObjects = 0
+    /// Objects and shards that the store has not counted and indexed yet. Below level 12, these are all.
+    package var uncounted = 0
     /// Units of 64 KiB in use, and all units.
     package var units = 0
     package var allUnits = 0
@@ -247,6 +249,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
                 check.contents.objects += 1
                 if check.ownership.group(of: id) == nil { check.contents.unclaimedObjects += 1 }
             }
+            if !check.counts.covers(id) { check.contents.uncounted += 1 }
             if record.number >= check.superblock.nextObject {
                 check.reportFinding(.metadata, id, "its number \(record.number) is one that a new object would get")
             }

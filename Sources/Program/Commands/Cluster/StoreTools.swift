@@ -172,6 +172,7 @@ struct StoreTools {
         var text = "\(contents.objects) objects, \(shards)\(contents.groups) PGs, \(contents.omapKeys) omap keys\n"
         text +=
             "\(used) of \(all) allocated, \(TextFormat.bytes(UInt64(contents.blocks * StoreLimits.blockSize))) of data\n"
+        if contents.uncounted > 0 { text += "\(contents.uncounted) objects are not counted and indexed yet\n" }
         if contents.replayedRecords > 0 { text += "\(contents.replayedRecords) records of the journal replayed\n" }
         return text
     }
