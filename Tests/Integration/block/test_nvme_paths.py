@@ -161,6 +161,28 @@ def test_hosts_of_a_shared_image_leave_a_failed_gateway(site, within, fault):
     assert hosts[0].write(hosts[0].connect("a"), "a", 4).read(0, BLOCK) == block(4)
 
 
+@pytest.mark.parametrize("is_frozen", [False, True])
+def test_lock_is_disabled_under_a_connected_host(site, is_frozen):
+    source = site.create()
+    old = source.write(source.connect("a"), "a", 1)
+    if is_frozen:
+        site.cluster.daemons["a"].freeze()
+    site.rbd("feature", "disable", "disk", "exclusive-lock")
+    target = Host(site, 2)
+    new = target.write(target.connect("b"), "b", 2, BLOCK)
+    if is_frozen:
+        site.cluster.daemons["a"].resume()
+        old = source.write(old, "a", 3)
+    for byte in 4, 5:
+        retrying(lambda byte=byte: old.write(0, block(byte)))
+        new.write(BLOCK, block(byte))
+        assert old.read(0, 2 * BLOCK) == new.read(0, 2 * BLOCK) == block(byte) * 2
+
+    site.rbd("attachment", "rm", "disk", source.name)
+    site.rbd("feature", "enable", "disk", "exclusive-lock")
+    assert target.write(new, "b", 6).read(0, BLOCK) == block(6)
+
+
 def test_paths_that_write_at_once_agree_on_one(site):
     host = site.create()
     paths = [host.connect(name) for name in "aab"]

@@ -56,11 +56,14 @@ package struct FeatureEditor: Sendable {
             }
             steps.append(.setOmap(entries: [KeyValue(ImageNaming.features, ImageNaming.number(bits))]))
             try await store.performUncontended(steps, on: info.headerObject, name)
-            _ = try await clients.notifyWriters(
+            let unaware = try await clients.notifyWriters(
                 of: info, for: lease, nil,
                 undone:
                     "the features of image '\(store.displayName(name))' were changed, but not all of its clients have seen that"
             )
+            guard !isOn, changed.contains(.exclusiveLock) else { return }
+            // An owner that has missed the change would still trust what it has cached as the only writer.
+            try await clients.blocklist(unaware.filter { $0.client == info.header.owner?.client }, of: info, for: lease)
         }
     }
 
@@ -95,13 +98,16 @@ package struct FeatureEditor: Sendable {
         try await clients.blocklist(silent, of: info, for: lease)
     }
 
-    /// An owner would keep acting as the exclusive writer, so no owner may still have the image open.
+    /// An owner would keep acting as the exclusive writer, so no owner may still have the image open. A path of an NVMe
+    /// host may: it takes the image over again after any loss, and then shares it.
     private func stepsWithoutLock(of info: ImageInfo) async throws(RBDError) -> [ObjectOperation] {
         let isSame = ObjectOperation.compareOmap(key: ImageNaming.owner, expected: info.header.owner?.encoded)
         guard let owner = info.header.owner, !owner.isShared else {
             return [isSame, .removeOmap(keys: [ImageNaming.pausedOwner])]
         }
-        guard try await !clients.openHandles(of: info).contains(where: { $0.client == owner.client }) else {
+        if !info.header.activePaths.contains(client: owner.client),
+            try await clients.openHandles(of: info).contains(where: { $0.client == owner.client })
+        {
             throw RBDError(
                 errno: Errno.busy,
                 "image '\(store.displayName(info.name))' is written to by \(ImageSpec.displayName(owner.name)): close it there first"
