@@ -21,6 +21,8 @@ enum NVMeLimits {
 
     /// After this time without an answer of the directory, a host is told to try again.
     static let directorySeconds: Int64 = 20
+    /// How often the directory is asked on behalf of a host that wants to hear of changes of its discovery log.
+    static let discoveryPollSeconds = 5
     /// A connection that has no controller after this time is closed.
     static let connectSeconds: Int64 = 30
     /// A controller without a namespace in use ends when its host is silent for this time, unless it has a timeout.

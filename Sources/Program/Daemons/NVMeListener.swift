@@ -17,10 +17,17 @@ package struct NVMeListener: Sendable {
     var requiresTLS: Bool { isRemote && !allowsRemote }
 
     package static let defaultPort: UInt16 = 4420
+    /// Where hosts ask for discovery, unless they are given a port.
+    static let discoveryPort: UInt16 = 8009
     /// This many fit into a gateway's report, beside its other addresses.
     private static let limit = 8
 
     var listenAddress: ListenAddress { .tcp(host: address.host, port: address.port) }
+
+    /// A listener on the default port also answers there.
+    var discoveryAddress: ListenAddress? {
+        address.port == Self.defaultPort ? .tcp(host: address.host, port: Self.discoveryPort) : nil
+    }
 
     /// Reads the options of a gateway.
     package static func parse(listen: [String], publicAddresses: [String], allowRemote: Bool) throws(CommandError)

@@ -85,6 +85,40 @@ import Testing
         expect(host.calls(), ["end", "lost", "left", "close"])
     }
 
+    @Test func thinDiskReportsItsLatestCount() {
+        let host = TestHost(isThin: true)
+        for (counted, blocks) in [(nil, 2048), (8192, 16), (nil, 16), (1 << 30, 2048)] as [(UInt64?, Int)] {
+            expect(host.admin.send(.identify(0)), [])
+            host.controller.counted(counted, slot: host.countedSlots.last ?? 0)
+            guard case .data(let page, _)? = host.admin.answers().first else { return expect("no page", "") }
+            expect([page.number(16, 8), page.number(24, 1)], [blocks, 0x11])
+        }
+        host.admin.send(.identify(0))
+        host.admin.send(.configure(0))
+        host.controller.counted(0, slot: host.countedSlots.last ?? 0)
+        expect(host.admin.answers(), [.done(6)])
+    }
+
+    @Test func discoveryIsPolledForAHostThatWantsEvents() {
+        let host = TestHost(TestHost.discovery), admin = host.admin
+        let entry = DiscoveryEntry(subsystem: "nqn.a", port: NVMePort(address: "::1", number: 4420))
+        func wait() { for _ in 0..<12 { host.controller.tick() } }
+        admin.send(.log(0x70, 16))
+        _ = host.discovered([entry])
+        admin.send(.eventRequest)
+        wait()
+        expect(host.polls, [])
+        expect(admin.send(Capsule(9, 0x0b, 0x8000_0000)), [.done(0, result: 0x8000_0000)])
+        for (entries, answers) in [(nil, []), ([entry], []), ([], [Answer.done(0, result: 0x70_f002)])] {
+            wait()
+            host.controller.polled(entries)
+            expect(admin.answers(), answers)
+        }
+        expect(host.polls, [["nqn.a"], ["nqn.a"], ["nqn.a"]])
+        // A read that has begun continues with the old log.
+        expect(admin.page(.log(0x70, 4, at: 1024)), [3, 2, 2, 5])
+    }
+
     @Test func discoveryLogChangesOnlyWhenItsBeginningIsRead() {
         let host = TestHost(TestHost.discovery), admin = host.admin
         let entry = DiscoveryEntry(subsystem: "nqn.a", port: NVMePort(address: "::1", number: 4420))

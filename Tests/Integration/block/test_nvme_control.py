@@ -36,10 +36,9 @@ DIFFERENCES = {
     "controller NN": "0x1",
     "controller MNAN": "0x1",
     "controller AERL": "0x0",
-    # No write cache, atomic sizes, discovery events or inaccessible paths. Traffic does not replace Keep Alive.
+    # Thin provisioning, but no write cache, atomic sizes or inaccessible paths. Traffic does not replace Keep Alive.
     "controller VWC": "0x6",
-    "namespace NSFEAT": "0x10",
-    "discovery OAES": "0x0",
+    "namespace NSFEAT": "0x11",
     "controller ANACAP": "0x53",
     "controller ANATT": "0x1e",
     "controller CTRATT": "0x1",

@@ -8,7 +8,7 @@ import pytest
 from harness.commands import Command
 from harness.disks import wait_until_closed
 from harness.error_advice import follow, printed
-from harness.nvme import Controller, NVMeError, Status, connect_lines, discover, host_nqn
+from harness.nvme import DISCOVERY, DISCOVERY_LOG, Controller, NVMeError, Status, connect_lines, discover, host_nqn
 from harness.processes import wait_until
 
 pytestmark = pytest.mark.soak("nvme")
@@ -96,6 +96,36 @@ def test_host_sees_its_own_disks_at_all_gateways(site, workspace):
     assert site.admit("disk") != disk["subsystem"]
     site.assert_refused(disk["subsystem"])
     assert site.nacre.json("nvme", "setup", HOST)["disks"][0]["device"] == disk["device"]
+
+
+def test_discovery_reports_changes(site):
+    watcher = site.connect(DISCOVERY)
+    watcher.enable_events()
+    changes = (
+        lambda: site.admit("disk"),
+        lambda: site.start_gateway("second"),
+        lambda: site.rbd("attachment", "rm", "disk", HOST),
+    )
+    for count, change in enumerate(changes, 1):
+        change()
+        watcher.wait_for_event(DISCOVERY_LOG, count)
+    assert site.discovered() == set()
+
+
+def test_thin_disks_report_their_data(site):
+    site.rbd("snap", "create", "disk@s")
+    disk, snapshot = site.connect(site.admit("disk")), site.connect(site.admit("disk@s"))
+    disk.write(5 << 20, NEW * 2)
+    wait_until("the disks are counted", lambda: (disk.used(), snapshot.used()) == (3 * 4096, 4096))
+    disk.discard((0, 8 << 20))
+    wait_until("the disk is empty", lambda: disk.used() == 0)
+
+    # Of 2,048 objects, the first half is full.
+    site.rbd("create", "--size", "8M", "--object-size", "4K", "many")
+    many = site.connect(site.admit("many"))
+    for offset in range(0, 4 << 20, 1 << 20):
+        many.write(offset, NEW * 256)
+    wait_until("the sample is counted", lambda: many.used() == 4 << 20)
 
 
 def test_disks_follow_their_image(site):
@@ -308,11 +338,13 @@ def test_wildcard_listeners_announce_reachable_addresses(hosts, workspace):
 
     options = {"key": add.json()["nvme"]["key"], "source": "0.0.0.0"}
     with client.entered():
-        entries = discover(workspace, "10.77.2.1:4420", HOST, **options)
-        assert {entry.address for entry in entries} == {"10.77.2.1:4420", *others}
+        for port in 4420, 8009:
+            entries = discover(workspace, f"10.77.2.1:{port}", HOST, **options)
+            assert {entry.address for entry in entries} == {"10.77.2.1:4420", *others}
         assert Controller(workspace, "10.77.1.2:4420", entries[0].subsystem, HOST, **options).size() == 8 << 20
-        with pytest.raises((NVMeError, ConnectionError)):
-            discover(workspace, "10.77.1.1:4420", OTHER, source=client.address)
+        for port in 4420, 8009:
+            with pytest.raises((NVMeError, ConnectionError)):
+                discover(workspace, f"10.77.1.1:{port}", OTHER, source=client.address)
 
 
 @pytest.mark.core

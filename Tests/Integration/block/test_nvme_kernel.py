@@ -128,6 +128,7 @@ def test_printed_script_gives_a_disk_for_ext4(site, guest):
     assert guest.sh("cat /sys/class/nvme/*/ctrl_loss_tmo").split() == ["off"] * 3
     (listed,) = json.loads(guest.sh("nvme list -o json"))["Devices"]
     assert (listed["ModelNumber"], listed["PhysicalSize"]) == ("Nacre", 96 * MIB)
+    assert 12 * MIB < listed["UsedBytes"] < 48 * MIB
     disk = listed["DevicePath"]
     guest.sh(f"e2fsck -fn {disk}")
     controller = next(iter(guest.paths().values())).controller
@@ -145,6 +146,24 @@ def test_printed_script_gives_a_disk_for_ext4(site, guest):
     guest.sh(f"nvme write-zeroes {disk} -s 0 -c 8191; nvme flush {disk}; blkdiscard -o {4 * MIB} {disk}")
     assert site.content(image).count(0) == 96 * MIB
     guest.assert_clean_log()
+
+
+def test_discovery_needs_no_port_and_reports_new_disks(site, guest):
+    address = next(iter(site.gateways))
+    guest.sh(f"nvme discover -t tcp -a {address} -q {HOST} --persistent")
+    # This is the netlink socket from which udev would read.
+    guest.sh("socat -u -T 60 SOCKET-RECV:16:2:15:x00000000000001000000 - >/tmp/events 2>&1 &")
+    subsystem = connect_lines(site.attach(site.create()))[0].subsystem
+    wait_until("Linux has the event", lambda: "NVME_AEN=0x70f002" in guest.sh("tr '\\0' ' ' </tmp/events"))
+    assert subsystem in guest.sh(f"nvme discover -t tcp -a {address} -q {HOST}")
+
+
+def test_load_continues_when_the_lock_is_disabled_and_enabled(site, guest):
+    image = site.create()
+    with guest.load(connect(site, guest, image)):
+        for action in "disable", "enable", "disable":
+            site.rbd("feature", action, image, "exclusive-lock")
+            guest.wait_for_writes()
 
 
 @pytest.mark.parametrize("options", ["-g", "-G", "-g -G --nr-io-queues=1 --nr-write-queues=1", "--disable-sqflow"])

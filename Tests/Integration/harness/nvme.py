@@ -285,7 +285,10 @@ class Controller:
             queue.connect(subsystem, host, index + 1, self.id, entries=entries)
             queue.capsule_limit = number(identity, 1792, 4) * 16 - 64
             self.queues.append(queue)
-        self.admin.execute(command(SET_FEATURES, 0, 0x0B, number(identity, 92, 4) & 0x900))
+        self.enable_events()
+
+    def enable_events(self):
+        self.admin.execute(command(SET_FEATURES, 0, 0x0B, number(self.identify(1), 92, 4) & 0x80000900))
         self._event_request = self.admin.start(command(EVENT_REQUEST))
 
     def _handle_events(self):
@@ -335,6 +338,9 @@ class Controller:
 
     def size(self):
         return number(self.identify(0, 1), 0, 8) * SECTOR
+
+    def used(self):
+        return number(self.identify(0, 1), 16, 8) * SECTOR
 
     def is_read_only(self):
         return bool(self.identify(0, 1)[99] & 1)

@@ -32,6 +32,13 @@ package struct AttachedDisk: Sendable {
             snapshot: info.header.attachableSnapshot(attachment.snapshot)?.name)
         return AttachedDisk(record: record, spec: spec, info: info, attachment: attachment)
     }
+
+    /// Approximately what `rbd du` shows. The cost does not depend on the disk's size.
+    package func usedBytes(in cluster: Cluster) async throws -> UInt64 {
+        let images = try await cluster.images(in: spec.place)
+        return try await DataObjects(images.store).estimatedUsage(
+            of: info, at: info.header.attachableSnapshot(attachment.snapshot))
+    }
 }
 
 extension NVMeDisk {

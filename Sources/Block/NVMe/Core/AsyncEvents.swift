@@ -8,12 +8,21 @@ struct AsyncEvents {
     enum Event: UInt32 {
         case namespaceChanged = 0x100
         case pathChanged = 0x800
+        case discoveryChanged = 0x8000_0000
 
         /// The log page, the kind of notice, and the type "notice".
-        var result: UInt64 { self == .pathChanged ? 0x0c_03_02 : 0x04_00_02 }
+        var result: UInt64 {
+            switch self {
+            case .namespaceChanged: 0x04_00_02
+            case .pathChanged: 0x0c_03_02
+            case .discoveryChanged: 0x70_f0_02
+            }
+        }
     }
 
-    static let supported = Event.namespaceChanged.rawValue | Event.pathChanged.rawValue
+    static func supported(isDiscovery: Bool) -> UInt32 {
+        isDiscovery ? Event.discoveryChanged.rawValue : Event.namespaceChanged.rawValue | Event.pathChanged.rawValue
+    }
 
     /// The events that the host wants. Others wait until it does.
     var enabled: UInt32 = 0
@@ -39,8 +48,10 @@ struct AsyncEvents {
 
     /// The completion that must be sent now.
     mutating func next() -> (slot: Int, result: UInt64)? {
-        guard due != 0, let slot = requestSlot.take() else { return nil }
-        let event: Event = due & Event.pathChanged.rawValue != 0 ? .pathChanged : .namespaceChanged
+        let byUrgency: [Event] = [.pathChanged, .namespaceChanged, .discoveryChanged]
+        guard let event = byUrgency.first(where: { due & $0.rawValue != 0 }), let slot = requestSlot.take() else {
+            return nil
+        }
         pending &= ~event.rawValue
         confirmation?.isSent = true
         return (slot, event.result)

@@ -1,12 +1,15 @@
 import NBD
 
 /// The discovery log of one host. A read of its beginning fetches the entries again; other reads see the same ones.
+/// For a host that wants events, the entries are also polled.
 struct DiscoveryLog {
     private let requiresTLS: Bool
     private var entries: [DiscoveryEntry] = []
     private var generation = 0
     private var page: Page?
     private var waiting: (slot: Int, request: LogRequest)?
+    /// Nil while a poll runs.
+    private var secondsUntilPoll: Int? = NVMeLimits.discoveryPollSeconds
 
     init(requiresTLS: Bool) { self.requiresTLS = requiresTLS }
 
@@ -23,9 +26,29 @@ struct DiscoveryLog {
     mutating func update(_ new: [DiscoveryEntry]?) -> (slot: Int, Result<[ReadPart], Status>) {
         guard let (slot, request) = waiting.take() else { preconditionFailure("no request waits for entries") }
         guard let new else { return (slot, .failure(.temporaryError)) }
-        if new != entries { (entries, generation) = (new, generation + 1) }
+        replaceEntries(by: new)
         let page = Page.discovery(entries, generation: generation, requiresTLS: requiresTLS)
         self.page = page
         return (slot, Result { () throws(Status) in try request.part(of: page) })
+    }
+
+    /// A second has passed. If a poll is due, it returns the subsystems that the log has.
+    mutating func tick() -> Set<String>? {
+        guard let seconds = secondsUntilPoll else { return nil }
+        secondsUntilPoll = seconds > 1 ? seconds - 1 : nil
+        return seconds > 1 ? nil : Set(entries.map(\.subsystem))
+    }
+
+    /// Ends a poll, and returns true if the entries have changed. `new` is nil if they are not available.
+    mutating func polled(_ new: [DiscoveryEntry]?) -> Bool {
+        secondsUntilPoll = NVMeLimits.discoveryPollSeconds
+        return replaceEntries(by: new ?? entries)
+    }
+
+    @discardableResult
+    private mutating func replaceEntries(by new: [DiscoveryEntry]) -> Bool {
+        guard new != entries else { return false }
+        (entries, generation) = (new, generation + 1)
+        return true
     }
 }

@@ -7,6 +7,10 @@ package protocol ControllerEnvironment: AnyObject {
     func requestTurn()
     /// Fetches the host's entries, and passes them to `discovered`.
     func discover()
+    /// The same for `polled`. The host has been told of these subsystems.
+    func pollDiscovery(known: Set<String>)
+    /// Counts the data of a thin disk, and passes the result to `counted`.
+    func countUsage(slot: Int)
     /// Closes the export, and then calls `exportDidClose`.
     func closeExport()
     /// All queues have ended. There is a reason unless the host has closed a connection.
@@ -88,6 +92,9 @@ package final class NVMeController: CommandSet, PathController {
             // The host would wait for its timeout before it tries another path.
             return end(reason: "its requests wait for an OSD that this gateway cannot reach")
         }
+        if events.enabled & AsyncEvents.Event.discoveryChanged.rawValue != 0, let known = discovery.tick() {
+            environment.pollDiscovery(known: known)
+        }
         silentSeconds += 1
         // No data depends on this timeout, so a busy host gets twice its time.
         let timeout = 2 * ((Int(keepAliveMilliseconds) + 999) / 1000)
@@ -114,6 +121,23 @@ package final class NVMeController: CommandSet, PathController {
         case (let slot, .success(let parts)): admin.complete(slot, parts: parts)
         case (let slot, .failure(let status)): admin.complete(slot, status)
         }
+    }
+
+    /// `entries` is nil if they are not available now.
+    package func polled(_ entries: [DiscoveryEntry]?) {
+        guard discovery.polled(entries) else { return }
+        events.raise(.discoveryChanged)
+        sendEvent()
+    }
+
+    /// Answers the Identify command in `slot`. Without a result, the last one holds.
+    package func counted(_ usedBytes: UInt64?, slot: Int) {
+        guard let namespace else { preconditionFailure("a discovery controller has no data") }
+        namespace.usedBytes = usedBytes ?? namespace.usedBytes
+        // The export may be closed by now.
+        guard namespace.isServing else { return admin.complete(slot, .temporaryError) }
+        namespace.refresh()
+        admin.complete(slot, data: Bytes(Page.namespace(namespace).bytes))
     }
 
     // MARK: Events of the path
@@ -176,7 +200,8 @@ package final class NVMeController: CommandSet, PathController {
         switch opcode {
         case .identify:
             guard command.dataBytes == Page.identifyBytes else { throw .invalidDataLength }
-            admin.complete(slot, data: Bytes(try identify(command).bytes))
+            guard let page = try identify(command) else { return environment.countUsage(slot: slot) }
+            admin.complete(slot, data: Bytes(page.bytes))
         case .getLogPage:
             guard let parts = try readLog(command, slot: slot) else { return environment.discover() }
             admin.complete(slot, parts: parts)
@@ -209,13 +234,15 @@ package final class NVMeController: CommandSet, PathController {
         return 0
     }
 
-    private func identify(_ command: NVMeCommand) throws(Status) -> Page {
+    /// Nil if the command waits for `counted`.
+    private func identify(_ command: NVMeCommand) throws(Status) -> Page? {
         let structure = command.dword10 & 0xff
         if structure == 1 { return .controller(id: id, subsystem: subsystem, namespace) }
         guard let namespace else { throw .invalidField }
         switch structure {
         case 0, 3:
             guard command.namespace == NVMeCommand.soleNamespace else { throw .invalidNamespace }
+            if structure == 0, namespace.isThin { return nil }
             namespace.refresh()
             return structure == 0 ? .namespace(namespace) : .identifiers(of: namespace)
         case 2:
@@ -284,7 +311,8 @@ package final class NVMeController: CommandSet, PathController {
             guard queues.allSatisfy({ $0 == nil }) else { throw .sequenceError }
         case .events:
             // The low byte asks for health warnings, of which there are none.
-            guard new & ~(namespace == nil ? 0 : AsyncEvents.supported | 0xff) == 0 else { throw .invalidField }
+            let known = AsyncEvents.supported(isDiscovery: namespace == nil) | (namespace == nil ? 0 : 0xff)
+            guard new & ~known == 0 else { throw .invalidField }
             events.enabled = new
         case .keepAlive: keepAliveMilliseconds = new
         }

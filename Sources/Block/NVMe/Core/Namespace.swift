@@ -24,6 +24,9 @@ final class Namespace {
     /// A block has 2 to the power of this many bytes.
     let blockShift: UInt64
     let preferredBlocks: Int
+    let isThin: Bool
+    /// The latest result of counting the data of a thin disk.
+    var usedBytes: UInt64?
     private(set) var isReadOnly: Bool
     private(set) var usage = Usage()
     /// It only moves forward. Operations begin only while it is `serving`, and all have ended before `left`.
@@ -39,6 +42,7 @@ final class Namespace {
     init(_ admission: Admission, connection: ConnectionID) {
         (export, uuid, serial, self.connection) = (admission.export, admission.uuid, admission.serial, connection)
         path = admission.export as? any ExportPath
+        isThin = admission.usedBytes != nil
         let description = admission.export.description
         (features, isReadOnly) = (description.features, description.isReadOnly)
         blockShift = UInt64(max(512, description.blockSizes.minimum).trailingZeroBitCount)
@@ -47,6 +51,7 @@ final class Namespace {
 
     /// A partial last block is left out.
     var blocks: UInt64 { export.size &>> blockShift }
+    var usedBlocks: UInt64 { min(blocks, (usedBytes ?? .max) &>> blockShift) }
     var isServing: Bool { if case .serving = state { true } else { false } }
 
     func join(as client: ExportClient) {

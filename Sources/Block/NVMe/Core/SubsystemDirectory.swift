@@ -9,8 +9,9 @@ package protocol SubsystemDirectory: AnyObject, Sendable {
     /// The valid pre-shared keys of a host, as they are configured there: 32 bytes each. A host that has one must use TLS.
     func keys(of host: String) async throws(OpenFailure) -> [Bytes]
 
-    /// The paths to the subsystems of a host, which has reached this server at `port`.
-    func entries(for host: String, at port: NVMePort) async throws(OpenFailure) -> [DiscoveryEntry]
+    /// The paths to the subsystems of a host, which has reached this server at `port`. The subsystems in `known` were
+    /// listed before, and need no costly check.
+    func entries(for host: String, at port: NVMePort, known: Set<String>) async throws(OpenFailure) -> [DiscoveryEntry]
 
     /// Admits a new controller. `id` is the host id, and `peer` the address and port of its admin queue.
     func open(_ subsystem: String, for host: String, id: UniqueID, peer: String) async throws(OpenFailure) -> Admission
@@ -40,20 +41,21 @@ package struct Admission: Sendable {
     let controllerID: UInt16
     let uuid: Bytes
     let serial: String
+    let usedBytes: (@Sendable () async -> UInt64?)?
     let close: @Sendable () async -> Void
 
     /// - Parameters:
     ///   - controllerID: From 1 to 65519, and unique among the host's controllers of the subsystem on all servers.
     ///   - uuid: The 16 bytes that identify the namespace.
     ///   - serial: At most 20 characters of ASCII.
+    ///   - usedBytes: For a thin disk. It returns within a second or so, with nil if it has no result by then.
     ///   - close: Called once, when the controller has ended and all its operations have completed.
     package init(
         export: any Export, controllerID: UInt16, uuid: Bytes, serial: String,
-        close: @escaping @Sendable () async -> Void
+        usedBytes: (@Sendable () async -> UInt64?)? = nil, close: @escaping @Sendable () async -> Void
     ) {
         precondition(uuid.count == 16, "a UUID of \(uuid)")
-        (self.export, self.controllerID, self.uuid, self.serial, self.close) = (
-            export, controllerID, uuid, serial, close
-        )
+        (self.export, self.controllerID, self.uuid, self.serial) = (export, controllerID, uuid, serial)
+        (self.usedBytes, self.close) = (usedBytes, close)
     }
 }

@@ -58,7 +58,9 @@ final class ControllerShell: ControllerEnvironment, @unchecked Sendable {
         (credential, peer, loop) = (connection.credential, connection.peer, channel.eventLoop)
         (self.server, self.admission, isExportOpen) = (server, admission, admission != nil)
         let local = channel.localAddress
-        port = NVMePort(address: PeerName.unmapped(local?.ipAddress ?? ""), number: UInt16(local?.port ?? 0))
+        port = NVMePort(
+            address: PeerName.unmapped(local?.ipAddress ?? ""),
+            number: connection.listedPort ?? UInt16(local?.port ?? 0))
     }
 
     /// Answers the Connect command of an I/O queue, and returns whether it has succeeded.
@@ -78,10 +80,26 @@ final class ControllerShell: ControllerEnvironment, @unchecked Sendable {
 
     func discover() {
         server.ask(on: loop) { [self] () async throws(OpenFailure) in
-            try await server.directory.entries(for: key.host, at: port)
+            try await server.directory.entries(for: key.host, at: port, known: [])
         } reply: { [self] result in
             if case .failure(let failure) = result { server.report(.turnedAway(peer: peer, reason: "\(failure)")) }
             controller?.discovered(try? result.get())
+        }
+    }
+
+    func pollDiscovery(known: Set<String>) {
+        server.ask(on: loop) { [self] () async throws(OpenFailure) in
+            try await server.directory.entries(for: key.host, at: port, known: known)
+        } reply: { [self] in
+            controller?.polled(try? $0.get())
+        }
+    }
+
+    func countUsage(slot: Int) {
+        server.ask(on: loop) { [admission] in
+            await admission?.usedBytes?()
+        } reply: { [self] in
+            controller?.counted(try? $0.get(), slot: slot)
         }
     }
 

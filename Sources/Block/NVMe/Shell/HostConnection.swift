@@ -6,6 +6,8 @@ struct HostConnection: @unchecked Sendable {
     let id: ConnectionID
     let peer: String
     let requiresTLS: Bool
+    /// The port that discovery lists for this server, if that is not the connection's own.
+    let listedPort: UInt16?
     let queue: QueuePair
     var session: TLSSession?
     var credential: HostCredential?

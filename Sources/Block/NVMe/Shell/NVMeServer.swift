@@ -33,13 +33,18 @@ package final class NVMeServer: Sendable {
         (self.directory, self.resources, self.loop, self.onEvent) = (directory, resources, loop, onEvent)
     }
 
-    /// Begins to accept connections at `address`, and returns it with the port that the system chose.
+    /// Begins to accept connections at `address`, and returns it with the port that the system chose. Discovery
+    /// sends hosts from there to `listedPort`, if that is given.
     @discardableResult
-    package func listen(on address: ListenAddress, requiresTLS: Bool) async throws(ListenFailure) -> ListenAddress {
+    package func listen(on address: ListenAddress, requiresTLS: Bool, listedPort: UInt16? = nil)
+        async throws(ListenFailure) -> ListenAddress
+    {
         guard case .tcp(let host, let port) = address else {
             throw ListenFailure(address, "NVMe needs a TCP address: give HOST:PORT")
         }
-        let bootstrap = ServerChannels.bootstrap(for: address, on: loop) { try self.accept($0, requiresTLS) }
+        let bootstrap = ServerChannels.bootstrap(for: address, on: loop) {
+            try self.accept($0, requiresTLS, listedPort)
+        }
         let channel: any Channel
         do { channel = try await bootstrap.bind(host: host, port: Int(port)).get() } catch {
             throw ListenFailure(address, error: error)
@@ -73,7 +78,7 @@ package final class NVMeServer: Sendable {
 
     // MARK: Connections
 
-    private func accept(_ channel: any Channel, _ requiresTLS: Bool) throws {
+    private func accept(_ channel: any Channel, _ requiresTLS: Bool, _ listedPort: UInt16?) throws {
         let peer = PeerName.of(channel)
         guard resources.hasCapacity else {
             report(.turnedAway(peer: peer, reason: resources.refusal))
@@ -85,7 +90,8 @@ package final class NVMeServer: Sendable {
         }
         report(.connected(id, peer: peer))
         let connection = HostConnection(
-            id: id, peer: peer, requiresTLS: requiresTLS, queue: QueuePair(budget: resources.budget))
+            id: id, peer: peer, requiresTLS: requiresTLS, listedPort: listedPort,
+            queue: QueuePair(budget: resources.budget))
         try ServerChannels.prepare(channel, for: QueueHandler(connection, of: self))
     }
 

@@ -16,7 +16,7 @@ package final class SoleSubsystem: SubsystemDirectory {
 
     package func keys(of host: String) -> [Bytes] { [] }
 
-    package func entries(for host: String, at port: NVMePort) -> [DiscoveryEntry] {
+    package func entries(for host: String, at port: NVMePort, known: Set<String>) -> [DiscoveryEntry] {
         [DiscoveryEntry(subsystem: Self.name, port: port)]
     }
 

@@ -17,6 +17,7 @@ extension Page {
         page.set(77, (NVMeLimits.transferBytes / memoryPageBytes).trailingZeroBitCount)  // MDTS
         page.set(78, size: 2, Int(id))  // CNTLID
         page.set(80, size: 4, version)  // VER
+        page.set(92, size: 4, Int(AsyncEvents.supported(isDiscovery: namespace == nil)))  // OAES
         page.set(111, namespace == nil ? 2 : 1)  // CNTRLTYPE
         page.set(261, namespace == nil ? 0b100 : 0b111)  // LPA: offsets, command effects, health of a namespace
         page.set(320, size: 2, 10)  // KAS: one second
@@ -27,7 +28,6 @@ extension Page {
         guard let features = namespace?.features else { return page }
         // Only with several controllers does Linux keep a request that has outlasted its timeout.
         page.set(76, 0b1011)  // CMIC: ANA, several controllers, several ports
-        page.set(92, size: 4, Int(AsyncEvents.supported))  // OAES
         page.set(96, size: 4, 1)  // CTRATT: host ids of 128 bits
         page.set(258, 3)  // ACL
         page.set(260, 0b11)  // FRMW: one slot, read-only
@@ -61,8 +61,9 @@ extension Page {
 
     static func namespace(_ namespace: Namespace) -> Page {
         var page = Page(count: identifyBytes)
-        for offset in [0, 8, 16] { page.set(offset, size: 8, Int(namespace.blocks)) }  // NSZE, NCAP, NUSE
-        page.set(24, 1 << 4)  // NSFEAT: preferred sizes
+        for offset in [0, 8] { page.set(offset, size: 8, Int(namespace.blocks)) }  // NSZE, NCAP
+        page.set(16, size: 8, Int(namespace.usedBlocks))  // NUSE
+        page.set(24, 1 << 4 | (namespace.isThin ? 1 : 0))  // NSFEAT: preferred sizes, thin provisioning
         page.set(30, 1)  // NMIC: shared
         for offset in [64, 66, 68, 70, 72] {
             page.set(offset, size: 2, namespace.preferredBlocks - 1)  // NPWG, NPWA, NPDG, NPDA, NOWS

@@ -50,6 +50,18 @@ extension DataObjects {
         }
     }
 
+    /// The bytes of an image's own data, from a sample of its objects. It is exact if the sample covers them all.
+    package func estimatedUsage(of info: ImageInfo, at snapshot: ImageSnapshot?) async throws(RBDError) -> UInt64 {
+        let size = (snapshot?.size ?? info.header.size).rawValue
+        let sample = ObjectSample(of: info.header.layout.objectCount(size))
+        let data = DataObjects(try await store.usingDataPool(info.header, info.name))
+        let parts = try await sample.members.concurrentMap { member async throws(RBDError) -> UInt64 in
+            try await data.usage(ofObject: member.object, info, at: [snapshot?.id ?? .head], since: nil)[0]
+                * member.weight
+        }
+        return min(size, parts.reduce(0, +))
+    }
+
     private func usage(
         ofObject number: UInt64, _ info: ImageInfo, at snaps: [SnapID], since: SnapID?
     ) async throws(RBDError) -> [UInt64] {

@@ -25,11 +25,16 @@ final class AttachedSubsystems: SubsystemDirectory {
     private let open = Mutex<[ObjectIdentifier: (path: ImagePath, uuid: String, host: String)]>([:])
     private let queries = Atomic(0)
     private let lookups = Atomic(0)
+    private let counts = Atomic(0)
 
     /// Any peer can trigger these queries. They must not crowd out the gateway's other commands, which fence writers.
     private static let maxQueries = 128
     /// A lookup in an inactive PG continues after its discovery request has timed out.
     private static let maxLookups = 1024
+    /// So does a count of a disk's data. Its requests must not fill the pool's window.
+    private static let maxCounts = 2
+    /// A host cannot use a new path until the count has ended.
+    private static let countTimeout: Duration = .seconds(1)
     private static let timeout: Duration = .seconds(5)
 
     init(_ cluster: Cluster, _ images: ImageDirectory) { (self.cluster, self.images) = (cluster, images) }
@@ -70,7 +75,9 @@ final class AttachedSubsystems: SubsystemDirectory {
         return keys.compactMap(Base64.decode)
     }
 
-    func entries(for host: String, at port: NVMePort) async throws(OpenFailure) -> [DiscoveryEntry] {
+    func entries(for host: String, at port: NVMePort, known listed: Set<String>) async throws(OpenFailure)
+        -> [DiscoveryEntry]
+    {
         let known: NVMeHost = try await ask(NVMeRequest.host, ["host": host])
         guard !known.disks.isEmpty else { return [] }
         let reached = Endpoint("[\(port.address)]:\(port.number)") ?? Endpoint(host: port.address, port: port.number)
@@ -78,7 +85,9 @@ final class AttachedSubsystems: SubsystemDirectory {
             .filter { reached.isLoopback || !$0.isLoopback }.map { NVMePort(address: $0.host, number: $0.port) }
         // An image that does not answer is listed, and must not hide the others.
         let deadline = ContinuousClock.now + Self.timeout
-        let areGone = await known.disks.concurrentMap { await self.isGone($0, of: host, deadline: deadline) }
+        let areGone = await known.disks.concurrentMap {
+            listed.contains($0.subsystem) ? false : await self.isGone($0, of: host, deadline: deadline)
+        }
         return zip(known.disks, areGone).flatMap { disk, isGone in
             isGone ? [] : ports.map { DiscoveryEntry(subsystem: disk.subsystem, port: $0) }
         }
@@ -93,6 +102,15 @@ final class AttachedSubsystems: SubsystemDirectory {
             return try await AttachedDisk.find(disk, of: host, in: cluster) == nil
         }
         return answer == true
+    }
+
+    /// Nil after an error or a timeout, and while too many other disks are being counted.
+    private func usedBytes(of disk: NVMeDisk, of host: String) async -> UInt64? {
+        try? await withTimeout(Self.countTimeout, then: .abandon) { [self] () async throws -> UInt64? in
+            defer { counts.subtract(1, ordering: .relaxed) }
+            guard counts.add(1, ordering: .relaxed).newValue <= Self.maxCounts else { return nil }
+            return try await AttachedDisk.find(disk, of: host, in: cluster)?.usedBytes(in: cluster)
+        }
     }
 
     /// All gateways. For this gateway's wildcard listener, it lists the address that the host connected to.
@@ -128,11 +146,12 @@ final class AttachedSubsystems: SubsystemDirectory {
                 let bytes = [uuid.high, uuid.low].flatMap { withUnsafeBytes(of: $0.bigEndian, Array.init) }
                 return NVMe.Admission(
                     export: path, controllerID: path.controllerID, uuid: Bytes(bytes),
-                    serial: String(record.uuid.filter(\.isHexDigit).prefix(20))
-                ) { [self] in
-                    open.withLock { $0[ObjectIdentifier(path)] = nil }
-                    await path.close()
-                }
+                    serial: String(record.uuid.filter(\.isHexDigit).prefix(20)),
+                    usedBytes: { [self] in await usedBytes(of: record, of: host) },
+                    close: { [self] in
+                        open.withLock { $0[ObjectIdentifier(path)] = nil }
+                        await path.close()
+                    })
             }
         } catch let failure as OpenFailure {
             throw failure

@@ -65,6 +65,19 @@ extension NVMeService {
             service.announced.append(announced.uri)
             service.bound.append(NVMeGateway(address: "\(listener.address)", requiresTls: listener.requiresTLS).uri)
         }
+        for listener in listeners {
+            guard let address = listener.discoveryAddress,
+                !listeners.contains(where: { $0.listenAddress == address })
+            else { continue }
+            do throws(ListenFailure) {
+                try await server.listen(
+                    on: address, requiresTLS: listener.requiresTLS, listedPort: listener.address.port)
+            } catch {
+                // Disks do not need this port, so another program may keep it.
+                Notice.printMessage(
+                    "NVMe discovery needs `-s \(listener.address.port)` at this gateway: \(error.description)")
+            }
+        }
         let checks = Task { while await Poller(every: keyCheckInterval).next() { await server.recheckKeys() } }
         service.stop = {
             checks.cancel()

@@ -58,14 +58,20 @@ final class TestHost: ControllerEnvironment {
     let io: TestQueue
     private(set) var controller: NVMeController!
     private(set) var isDiscovering = false
+    /// The known subsystems of each poll.
+    private(set) var polls: [Set<String>] = []
+    private(set) var countedSlots: [Int] = []
     private var isTurnDue = false
 
     static let discovery = Capsule.connect(to: "nqn.2014-08.org.nvmexpress.discovery")
 
-    init(_ connect: Capsule = .connect(), hasDigests: Bool = false) {
+    init(_ connect: Capsule = .connect(), hasDigests: Bool = false, isThin: Bool = false) {
         (admin, io) = (TestQueue(budget, hasDigests: hasDigests), TestQueue(budget, hasDigests: hasDigests))
         let request = admin.connect(connect)
-        let admission = Admission(export: path, controllerID: 7, uuid: Bytes(repeating: 3, count: 16), serial: "s") {}
+        let count: @Sendable () async -> UInt64? = { nil }
+        let admission = Admission(
+            export: path, controllerID: 7, uuid: Bytes(repeating: 3, count: 16), serial: "s",
+            usedBytes: isThin ? count : nil, close: {})
         controller = NVMeController(
             request, on: admin.queue, id: 7, serving: request.isForDiscovery ? nil : admission,
             connection: ConnectionID(1), isEncrypted: true, environment: self)
@@ -93,6 +99,8 @@ final class TestHost: ControllerEnvironment {
 
     func requestTurn() { isTurnDue = true }
     func discover() { isDiscovering = true }
+    func pollDiscovery(known: Set<String>) { polls.append(known) }
+    func countUsage(slot: Int) { countedSlots.append(slot) }
     func closeExport() { path.calls.append("close") }
     func controllerDidEnd(reason: String?) { path.calls.append("end") }
 }
