@@ -1,34 +1,25 @@
-"""Three hosts with the package of release 0.10, whose program FORMER names, follow docs/operate/upgrades.md."""
+"""Three hosts with a package, on which all protocols and services are in use while the package changes."""
 
+import collections
 import errno
-import os
 import time
-from pathlib import Path
 
 import botocore.exceptions
 import nbd
-import pytest
-from harness.compression import enable_compression, pool_statistics
-from harness.debian import Container, build_package
-from harness.disks import MIB, assert_same
-from harness.erasure import ErasurePool, Pool
-from harness.health import RECOVERY_TIMEOUT, REPORT_INTERVAL, wait_for_check
-from harness.nvme import connect_lines, host_nqn
-from harness.processes import CommandError, wait_until
-from harness.s3 import s3_client, s3_url
-from harness.verifying.disks import CHUNK, NBD, DiskClient, Librbd, NVMe
-from harness.verifying.objects import S3, Files, ObjectClient
-from harness.writers import Machine
 
-pytestmark = [
-    pytest.mark.soak("from-0.10"),
-    pytest.mark.timeout(3000),
-    pytest.mark.skipif("FORMER" not in os.environ, reason="FORMER must name the program of an earlier release"),
-]
+from .debian import Container
+from .disks import MIB, assert_same
+from .erasure import ErasurePool, Pool
+from .health import RECOVERY_TIMEOUT, REPORT_INTERVAL
+from .processes import CommandError, wait_until
+from .s3 import s3_client, s3_url
+from .verifying.disks import CHUNK, NBD, DiskClient, Librbd
+from .verifying.objects import S3, Files, ObjectClient
+from .writers import Machine
 
 UPGRADE_TIMEOUT = 900
 SIZE = 8 * MIB
-CONNECTION_ERRORS = (botocore.exceptions.ConnectionError, botocore.exceptions.ConnectionClosedError)
+CONNECTION_ERRORS = (ConnectionError, botocore.exceptions.ConnectionError, botocore.exceptions.ConnectionClosedError)
 # No gateway sends these. libnbd has no errno if the handshake was cut short.
 CONNECTION_ERRNOS = (0, errno.ENOTCONN, errno.ECONNREFUSED, errno.ECONNRESET, errno.EPIPE)
 REPORTS = (
@@ -81,24 +72,32 @@ def is_lost_connection(error):
 
 
 class BusyCluster:
-    """The three `systems` and their clients. `remote` is another cluster, with the backups and the mirror."""
+    """The three `systems` and their clients. `remote` is another cluster, with the backups and the mirror.
 
-    def __init__(self, workspace, hosts, package):
-        self.workspace = workspace
+    `options` are further ones for the gateways of the first host.
+    """
+
+    def __init__(self, workspace, hosts, package, closes_nbd=False, options=()):
+        self.workspace, self.closes_nbd, self.options = workspace, closes_nbd, options
         self.systems = [Container(workspace, host, package) for host in hosts]
         self.remote = Container(workspace, hosts.add(), package)
         self.nacre = self.systems[0].nacre
         self.clients, self.gateways, self.clones = {}, {}, {}
+        # How many of each system's daemons the test has killed.
+        self.kills = collections.Counter()
         self._set_up_hosts()
         self._create_images()
         self._start_clients()
         self._add_mirror()
         self._add_backups()
 
+    def _configure(self, system, automatic=False):
+        configure(system, *(self.options if system is self.systems[0] else ()), automatic=automatic)
+
     def _set_up_hosts(self):
         first = self.systems[0]
         for system in self.systems:
-            configure(system)
+            self._configure(system)
             system.plug_new("sdb", "2G")
             place = ("--mon-listen", first.address) if system is first else ("--join", first.invite())
             system.set_up(*place, "--osd-disk", "/dev/sdb")
@@ -125,16 +124,18 @@ class BusyCluster:
         conf.write_text(self.nacre("config", "generate-minimal-conf") + f"keyring = {self.workspace / 'keyring'}\n")
         (self.workspace / "keyring").write_text(self.nacre("auth", "get", "client.admin"))
         for image, system in ("vms/nbd", first), ("coded/nbd", second), ("vms/remote", self.remote):
-            self._start(DiskClient(image, lambda i=image: NBD(f"nbd://127.0.0.1/{i}"), SIZE), system, "nacre-nbd")
+            client = DiskClient(image, lambda i=image: NBD(f"nbd://127.0.0.1/{i}"), SIZE)
+            self.start(client, system, "nacre-nbd" if self.closes_nbd else None)
         for pool in "vms", "coded":
-            self._start(DiskClient(f"{pool}/librbd", lambda p=pool: Librbd(conf, p, "librbd"), SIZE), third)
-        self._start(ObjectClient("s3", lambda: S3(s3_url(third), key, "bucket")), third, "nacre-up-s3")
-        self._start(ObjectClient("files", lambda: Files(conf, "files")), second)
+            self.start(DiskClient(f"{pool}/librbd", lambda p=pool: Librbd(conf, p, "librbd"), SIZE), third)
+        self.start(ObjectClient("s3", lambda: S3(s3_url(third), key, "bucket")), third, "nacre-up-s3")
+        self.start(ObjectClient("files", lambda: Files(conf, "files")), second)
         self.machines = [Machine(system.host.run, system.socket, f"rbd/{system.name}") for system in self.systems]
         for client in self.clients.values():
             wait_until(f"{client.name} has its data", lambda c=client: c.loop.steps >= SIZE // CHUNK or c.failures)
 
-    def _start(self, client, system, gateway=None):
+    def start(self, client, system, gateway=None):
+        """`gateway` is the service whose restart ends the client's connection."""
         self.clients[client.name] = client.start(self.workspace, system.host)
         if gateway:
             self.gateways[client] = system, gateway
@@ -168,7 +169,7 @@ class BusyCluster:
             return "nacre-upgrade" not in system.systemctl("list-units", "--state=activating,running", "nacre-upgrade*")
 
         for system in systems:
-            configure(system, automatic=True)
+            self._configure(system, automatic=True)
             system.install(package)
         for system in systems:
             wait_until(f"{system.name} is upgraded", lambda s=system: has_ended(s), UPGRADE_TIMEOUT, REPORT_INTERVAL)
@@ -176,7 +177,7 @@ class BusyCluster:
         self._check_upgraded(systems)
 
     def _check_upgraded(self, systems):
-        """A gateway closes its connections when it restarts from or to release 0.10. No other error is allowed."""
+        """A client may lose its connection while its gateway restarts. No other error is allowed."""
         for system in systems:
             for unit, pid in system.processes().items():
                 assert system.run("readlink", f"/proc/{pid}/exe") == "/usr/bin/nacre\n", unit
@@ -208,7 +209,8 @@ class BusyCluster:
         for system in self.systems[0], self.remote:
             wait_until_healthy(system, is_mixed)
         for system in *self.systems, self.remote:
-            assert "Failed with result" not in system.run("journalctl", "--unit", "nacre*", "_PID=1"), system.name
+            journal = system.run("journalctl", "--unit", "nacre*", "_PID=1")
+            assert journal.count("Failed with result") == self.kills[system], system.name
 
     def _change(self, system, name):
         image, since = ("vms/nbd", "coded/nbd")[len(self.clones) % 2], time.time()
@@ -272,83 +274,3 @@ class BusyCluster:
         for machine in self.machines:
             machine.finish()
         self.nacre("fs", "check", "files", "--data-objects")
-
-
-def test_hosts_go_forward_back_and_forward_while_all_is_in_use(workspace, hosts, package):
-    former = build_package(workspace, Path(os.environ["FORMER"]))
-    cluster = BusyCluster(workspace, hosts, former)
-    first, second, third = cluster.systems
-    # A repair would hide what a scrub finds.
-    first.nacre("config", "set", "osd", "osd_scrub_auto_repair", "false")
-    cluster.check("old")
-
-    cluster.upgrade(package, first)
-    cluster.check("first", is_mixed=True)
-    cluster.upgrade(package, second, third)
-    cluster.check("new", is_mixed=True)
-    for command in "osd pool set vms compression_mode force", "rbd attachment add old-host1 a", "dashboard enable":
-        assert "needs level 11" in first.nacre.error(*command.split(), status=errno.EOPNOTSUPP)
-
-    cluster.upgrade(former, first, second, third)
-    cluster.check("back")
-    cluster.scrub()
-
-    cluster.upgrade_automatically(package, second, third)
-    cluster.check("others", is_mixed=True)
-    cluster.upgrade_automatically(package, first)
-    # The mirror service of the other site is a client, and holds the level back.
-    wait_for_check(first.nacre, "DAEMON_OLD_VERSION", "is of an older release")
-    cluster.upgrade(package, cluster.remote, options=["--yes-i-really-mean-it"])
-    assert level(first) == "0.10"
-    first.nacre("config", "set", "mon", "mon_level_delay", 1)
-    newest = first.nacre("--version").split()[1].partition("+")[0]
-    wait_until("the level rises", lambda: level(first) == newest)
-    cluster.scrub()
-
-    use_level_11(cluster)
-    cluster.check("raised")
-    cluster.scrub()
-    cluster.finish()
-    assert first.nacre.json("crash", "ls") == []
-    for system in cluster.systems:
-        system.systemctl("stop", f"nacre-osd@{system.only_osd()}")
-        # Release 0.10 has numbered the directories of each host from 0.
-        system.nacre("osd", "store", "fsck", "/var/lib/nacre/osd.0")
-
-
-def use_level_11(cluster):
-    """On the data of release 0.10."""
-    nacre, (first, second, _) = cluster.nacre, cluster.systems
-    pools = {"vms": "lz4", "coded": "zstd", "s3.data": "lz4", "cephfs.files.data": "zstd"}
-    for pool, algorithm in pools.items():
-        enable_compression(nacre, pool, algorithm)
-    for pool in pools:
-        wait_until(f"{pool} is compressed", lambda p=pool: pool_statistics(nacre, p)["compress_under_bytes"])
-
-    # This OSD gets only the blocks that it has missed.
-    unit = f"nacre-osd@{second.only_osd()}"
-    second.systemctl("stop", unit)
-    wait_for_check(nacre, "OSD_DOWN")
-    for client in cluster.clients.values():
-        client.wait_for_progress()
-    second.systemctl("start", unit)
-    wait_until_healthy(first)
-
-    # The gateway now keeps its connections.
-    configure(first, "--nvme-listen", first.address, "--allow-remote")
-    first.systemctl("restart", "nacre-nbd")
-    nacre("rbd", "attachment", "add", "--nvme", host_nqn(1), "old-host1")
-    (line,) = wait_until("the gateway is known", lambda: connect_lines(nacre("nvme", "setup", host_nqn(1))))
-    with first.host.entered():
-        disk = NVMe(cluster.workspace, line)
-    assert_same(disk.read(0, CHUNK), cluster.clones["old-host1"][:CHUNK])
-    disk.write(0, b"n" * CHUNK)
-    disk.close()
-    cluster.clones["old-host1"] = b"n" * CHUNK + cluster.clones["old-host1"][CHUNK:]
-
-    schedule = "--pool", "coded", "1m", "--to", "offsite", "--keep", 3
-    nacre("backup", "schedule", "add", *schedule, "--replace", "--verify", "1d", "--keep-removed", "1w")
-    subvolume = nacre.extended("fs", "subvolume")
-    subvolume("rm", "files", "old-host1", "--retain-snapshots")
-    subvolume("snapshot", "clone", "files", "old-host1", "first", "old-host1")
-    wait_until("the subvolume is restored", lambda: "complete" in nacre("fs", "clone", "status", "files", "old-host1"))
