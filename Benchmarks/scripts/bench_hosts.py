@@ -15,7 +15,7 @@ from comparison import Results, Value, log, peer, print_table, shown, some_of
 from harness.processes import FAILURES, exit_on_signals
 from harness.workspace import NACRE, Workspace, standalone_workspace
 from host_loads import RATE, Figures, Meter, Template, timed_job, vhost_user_reads
-from host_systems import Ceph, Nacre, RBDSystem, System, Vitastor
+from host_systems import Ceph, Nacre, NacreThroughLibrbd, RBDSystem, System, Vitastor
 
 
 class Row(NamedTuple):
@@ -89,6 +89,8 @@ def starters(args: argparse.Namespace) -> Iterator[tuple[str, str, Callable[[Wor
         nacre = partial(Nacre, program=NACRE if name == "Nacre" else Path(name), hosts=args.hosts, is_small=args.quick)
         for polling in POLLING[args.polling]:
             yield name, polling, partial(nacre, polls=polling == "on")
+    if args.librbd:
+        yield "librbd on Nacre", "on", partial(NacreThroughLibrbd, hosts=args.hosts)
     if args.vitastor:
         yield (
             "Vitastor",
@@ -175,6 +177,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--hosts", type=int, choices=[3, 1], default=3)
     parser.add_argument("--rows", type=some_of(ROWS), default=[row for row in ROWS if row != "boot-copyup"])
     parser.add_argument("--peer", type=peer, action="append", default=[])
+    parser.add_argument("--librbd", action="store_true")
     parser.add_argument("--vitastor", type=built_vitastor)
     parser.add_argument("--polling", choices=POLLING, default="on")
     parser.add_argument("--rounds", type=number_in(1, 100), default=5)

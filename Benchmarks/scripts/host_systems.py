@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from harness.commands import Command
-from harness.host_clusters import PG_NUM, POOL, CephHosts, HostCluster, NacreHosts
+from harness.host_clusters import PG_NUM, POOL, CephHosts, HostCluster, NacreHosts, librbd_target
 from harness.hosts import Host, Hosts
 from harness.processes import Process, wait_until
 from harness.workspace import NACRE, SMALL_JOURNAL, Workspace
@@ -78,8 +78,12 @@ class RBDSystem(System):
         super().__init__(cluster.workspace, cluster.hosts, cluster.daemons)
         self.cluster = cluster
         cluster.start()
+        self.prepare_clients()
         if len(self.hosts) > 1:
             self.check_encryption()
+
+    def prepare_clients(self) -> None:
+        """Most clients need nothing."""
 
     def on(self, host: Host, *words: object) -> Command:
         return self.cluster.on(host, *words)
@@ -148,6 +152,22 @@ class Nacre(RBDSystem):
         self.cluster.admin("config", "set", "global", PARENT_CACHE, 0)
         yield
         self.cluster.admin("config", "rm", "global", PARENT_CACHE)
+
+
+class NacreThroughLibrbd(RBDSystem):
+    def __init__(self, workspace: Workspace, hosts: int = 3) -> None:
+        cluster = NacreHosts(workspace, OSDS // hosts, slow_disks=(), host_count=hosts)
+        cluster.journal_options = ()
+        super().__init__(cluster)
+
+    def prepare_clients(self) -> None:
+        assert isinstance(self.cluster, NacreHosts)
+        self.cluster.admit_ceph_clients()
+        # As for Ceph: with the cache, a write would not be durable.
+        self.cluster.ceph_conf.write_text(self.cluster.ceph_conf.read_text() + "rbd_cache = false\n")
+
+    def fio_target(self, host: Host, image: str) -> list[str]:
+        return librbd_target(image)
 
 
 class Ceph(RBDSystem):

@@ -15,6 +15,11 @@ from .workspace import NACRE, SMALL_JOURNAL, Environment, Workspace
 POOL, PG_NUM = "disks", 32
 
 
+def librbd_target(image: str) -> list[str]:
+    """The options with which fio uses an image of `POOL` through librbd."""
+    return ["--ioengine=rbd", "--clientname=admin", f"--pool={POOL}", f"--rbdname={image}"]
+
+
 class HostCluster(abc.ABC):
     """Each host has a monitor and OSDs. `POOL` has a copy on each host. A workspace can have one such cluster.
 
@@ -295,4 +300,4 @@ class CephHosts(HostCluster):
         return f"rbd:{POOL}/{image}"
 
     def fio_target(self, image: str) -> list[str]:
-        return ["--ioengine=rbd", "--clientname=admin", f"--pool={POOL}", f"--rbdname={image}"]
+        return librbd_target(image)

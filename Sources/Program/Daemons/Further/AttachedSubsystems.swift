@@ -106,11 +106,12 @@ final class AttachedSubsystems: SubsystemDirectory {
 
     /// Nil after an error or a timeout, and while too many other disks are being counted.
     private func usedBytes(of disk: NVMeDisk, of host: String) async -> UInt64? {
-        try? await withTimeout(Self.countTimeout, then: .abandon) { [self] () async throws -> UInt64? in
+        let answer = try? await withTimeout(Self.countTimeout, then: .abandon) { [self] () async throws -> UInt64? in
             defer { counts.subtract(1, ordering: .relaxed) }
             guard counts.add(1, ordering: .relaxed).newValue <= Self.maxCounts else { return nil }
             return try await AttachedDisk.find(disk, of: host, in: cluster)?.usedBytes(in: cluster)
         }
+        return answer ?? nil
     }
 
     /// All gateways. For this gateway's wildcard listener, it lists the address that the host connected to.
