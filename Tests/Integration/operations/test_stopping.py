@@ -26,6 +26,7 @@ def test_cluster_stops_after_its_guests_and_starts_with_all_osds(own_cluster):
     for _ in range(2):
         nacre(*stop.split()[1:])
     assert flags(nacre) == {"noout", "pausewr", "noscrub"}
+    assert "`nacre cluster start`" in (status := nacre("status")) and "osd unset" not in status
     cluster.stop("osd.2")
     nacre("cluster", "start", "--after-boot")
     assert "without osd.2" in nacre.refused("cluster", "start", "--wait", 0, status=errno.ETIMEDOUT)

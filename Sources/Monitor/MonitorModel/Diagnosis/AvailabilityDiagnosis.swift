@@ -52,7 +52,8 @@ struct AvailabilityDiagnosis {
         if !symptoms.unfound.isEmpty, !findings.hasAny("OSD_SCRUB_ERRORS") {
             checks += findings.explain(["PG_DAMAGED"])
         }
-        if !view.map.flags.words.allSatisfy({ $0.hasPrefix("pause") }) { findings.reopen("OSDMAP_FLAGS") }
+        // `cluster start` clears the other flags too, once the OSDs are back.
+        if !isStopped, !view.map.flags.words.allSatisfy({ $0.hasPrefix("pause") }) { findings.reopen("OSDMAP_FLAGS") }
         guard !checks.isEmpty else { return [] }
 
         let stopped = isPaused(findings) ? view.map.namedPools : pools(of: inactive)
@@ -71,6 +72,8 @@ struct AvailabilityDiagnosis {
         return view.map.namedPools.filter { ids.contains($0.id) }
     }
 
+    private var isStopped: Bool { view.records[Bytes("key/" + ClusterStopKey.name)] != nil }
+
     private func isPaused(_ findings: Findings) -> Bool {
         !view.map.flags.isDisjoint(with: .pause) && findings.hasAny("OSDMAP_FLAGS", "CLIENT_REQUESTS_WAIT")
     }
@@ -88,7 +91,6 @@ struct AvailabilityDiagnosis {
             needed.formUnion(view.map.osdsInOrder.filter(\.record.isAutomaticallyOut).map(\.id))
         }
         let half = HalfFailures(view, parts), failed = parts.causes(needed: needed) + [half.network].compactMap(\.self)
-        let isStopped = view.records[Bytes("key/" + ClusterStopKey.name)] != nil
         let pause = Cause(
             text: isStopped ? "the cluster is stopped" : "the OSDs are paused",
             remedy: isStopped ? "Run `nacre cluster start`." : "Run `nacre osd unpause`.", subjects: ["pause"],
