@@ -23,6 +23,8 @@ enum NVMeLimits {
     static let directorySeconds: Int64 = 20
     /// How often the directory is asked on behalf of a host that wants to hear of changes of its discovery log.
     static let discoveryPollSeconds = 5
+    /// Only a full check finds a disk that has ended with its snapshot or its pool.
+    static let pollsPerFullCheck = 12
     /// A connection that has no controller after this time is closed.
     static let connectSeconds: Int64 = 30
     /// A controller without a namespace in use ends when its host is silent for this time, unless it has a timeout.

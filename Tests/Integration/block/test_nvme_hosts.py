@@ -126,6 +126,10 @@ def test_thin_disks_report_their_data(site):
     for offset in range(0, 4 << 20, 1 << 20):
         many.write(offset, NEW * 256)
     wait_until("the sample is counted", lambda: many.used() == 4 << 20)
+    site.rbd("create", "--size", "1T", "large")
+    large = site.connect(site.admit("large"))
+    large.write(0, NEW)
+    wait_until("the first object stands only for itself", lambda: large.used() == 4096)
 
 
 def test_disks_follow_their_image(site):

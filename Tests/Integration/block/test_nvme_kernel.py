@@ -158,6 +158,17 @@ def test_discovery_needs_no_port_and_reports_new_disks(site, guest):
     assert subsystem in guest.sh(f"nvme discover -t tcp -a {address} -q {HOST}")
 
 
+def test_service_gives_its_timeouts_to_paths_of_other_programs(site, guest):
+    connect(site, guest, site.create())
+    guest.disconnect()
+    guest.sh(f"nvme connect-all -t tcp -a {next(iter(site.gateways))} -q {HOST}")
+    guest.wait_for_paths(3)
+    timeouts = "cat /sys/class/nvme/*/ctrl_loss_tmo"
+    assert guest.sh(timeouts).split() == ["600"] * 3
+    guest.sh("sh /etc/nvme/nacre/timeouts")
+    assert guest.sh(timeouts).split() == ["off"] * 3
+
+
 def test_load_continues_when_the_lock_is_disabled_and_enabled(site, guest):
     image = site.create()
     with guest.load(connect(site, guest, image)):

@@ -13,6 +13,7 @@ from harness.nvme import (
     ANA_LOG,
     CHANGED_NAMESPACES_LOG,
     READ,
+    WRITE_ZEROES,
     Controller,
     NVMeError,
     Status,
@@ -161,18 +162,17 @@ def test_hosts_of_a_shared_image_leave_a_failed_gateway(site, within, fault):
     assert hosts[0].write(hosts[0].connect("a"), "a", 4).read(0, BLOCK) == block(4)
 
 
-@pytest.mark.parametrize("is_frozen", [False, True])
-def test_lock_is_disabled_under_a_connected_host(site, is_frozen):
-    source = site.create()
+@pytest.mark.parametrize("is_clone", [False, True])
+def test_lock_is_disabled_under_a_connected_host(site, is_clone):
+    source = site.create_clone() if is_clone else site.create()
     old = source.write(source.connect("a"), "a", 1)
-    if is_frozen:
-        site.cluster.daemons["a"].freeze()
+    if is_clone:
+        assert "migrate it" in site.rbd.error("feature", "disable", "disk", "exclusive-lock", status=errno.EOPNOTSUPP)
+        for step in "prepare", "execute", "commit":
+            site.rbd("migration", step, "disk")
     site.rbd("feature", "disable", "disk", "exclusive-lock")
     target = Host(site, 2)
     new = target.write(target.connect("b"), "b", 2, BLOCK)
-    if is_frozen:
-        site.cluster.daemons["a"].resume()
-        old = source.write(old, "a", 3)
     for byte in 4, 5:
         retrying(lambda byte=byte: old.write(0, block(byte)))
         new.write(BLOCK, block(byte))
@@ -181,6 +181,28 @@ def test_lock_is_disabled_under_a_connected_host(site, is_frozen):
     site.rbd("attachment", "rm", "disk", source.name)
     site.rbd("feature", "enable", "disk", "exclusive-lock")
     assert target.write(new, "b", 6).read(0, BLOCK) == block(6)
+    assert "1 exclusive lock" in site.rbd("lock", "ls", "disk")
+
+
+def test_path_that_has_missed_the_end_of_the_lock_is_fenced(site):
+    """It would skip the objects that it knows as absent, although another host has written them."""
+    site.rbd("create", "--size", "512M", "--object-size", "1M", "disk")
+    source = Host(site, 1)
+    old = source.write(source.connect("a"), "a", 1)
+    for _ in range(3):
+        old.discard((1 << 20, 500 << 20))
+    site.cluster.daemons["a"].freeze()
+    disable = site.rbd.spawn("disable", "feature", "disable", "disk", "exclusive-lock")
+    wait_until("the feature is gone", lambda: "exclusive-lock" not in site.rbd.json("info", "disk")["features"])
+    disable.kill()
+
+    target = Host(site, 2)
+    new = target.write(target.connect("b"), "b", 2, 9 << 20)
+    zero = old.queues[0].start(range_command(WRITE_ZEROES, 8 << 20, 2 << 20))
+    site.cluster.daemons["a"].resume()
+    with pytest.raises((NVMeError, ConnectionError)):
+        old.finish(zero)
+    assert new.read(9 << 20, BLOCK) == block(2)
 
 
 def test_paths_that_write_at_once_agree_on_one(site):

@@ -112,6 +112,15 @@ struct HostSetup: ReadableReport {
         return [
             "mkdir -p \(scriptDirectory); touch \(discoveryFile); sed -i '/^\(begin)/,/^\(end)/d' \(discoveryFile)",
             (["cat >>\(discoveryFile) <<END", begin] + gateways + [end, "END"]).joined(separator: "\n"),
+            // After a discovery event, nvme-cli connects new disks by itself, with Linux's timeouts.
+            """
+            cat >\(scriptDirectory)/timeouts <<'END'
+            for path in /sys/class/nvme/*; do
+              grep -qsx 'Nacre *' $path/model && grep -qsx 600 $path/ctrl_loss_tmo || continue
+              echo 2 >$path/reconnect_delay; echo -1 >$path/ctrl_loss_tmo
+            done
+            END
+            """,
             """
             cat >/etc/systemd/system/nvme-nacre.service <<END
             [Unit]

@@ -10,6 +10,7 @@ struct DiscoveryLog {
     private var waiting: (slot: Int, request: LogRequest)?
     /// Nil while a poll runs.
     private var secondsUntilPoll: Int? = NVMeLimits.discoveryPollSeconds
+    private var polls = 0
 
     init(requiresTLS: Bool) { self.requiresTLS = requiresTLS }
 
@@ -32,11 +33,13 @@ struct DiscoveryLog {
         return (slot, Result { () throws(Status) in try request.part(of: page) })
     }
 
-    /// A second has passed. If a poll is due, it returns the subsystems that the log has.
+    /// A second has passed. If a poll is due, it returns the subsystems that need no check.
     mutating func tick() -> Set<String>? {
         guard let seconds = secondsUntilPoll else { return nil }
         secondsUntilPoll = seconds > 1 ? seconds - 1 : nil
-        return seconds > 1 ? nil : Set(entries.map(\.subsystem))
+        guard seconds <= 1 else { return nil }
+        polls += 1
+        return polls.isMultiple(of: NVMeLimits.pollsPerFullCheck) ? [] : Set(entries.map(\.subsystem))
     }
 
     /// Ends a poll, and returns true if the entries have changed. `new` is nil if they are not available.

@@ -57,7 +57,7 @@ package struct AttachmentRegistry: Sendable {
         ]
         try await store.performUncontended(steps, on: info.headerObject, info.name)
         // A client may have joined those that share the image meanwhile.
-        try await stopRevokedWriters(under: nil, to: info)
+        try await notifyOrFenceWriters(under: nil, to: info)
     }
 
     // MARK: Adding
@@ -83,8 +83,15 @@ package struct AttachmentRegistry: Sendable {
                 return changed
             }
             try requireRoom(beside: attachments.all, of: name)
+            let writers = attachments.all.filter { !$0.isReadOnly }
             let added = attachments.add(holder, isReadOnly: isReadOnly, options: options)
-            if info.header.hasExclusiveLock { try requireSingleWriter(among: attachments.all, of: name) }
+            if info.header.hasExclusiveLock {
+                try requireSingleWriter(among: attachments.all, of: name)
+            } else if !isReadOnly, writers.count == 1, writers[0].isNVMe {
+                // A path that has missed the end of `exclusive-lock` still trusts its `AbsentObjects`. The takeover of
+                // another host's path would not wait for it.
+                try await AttachmentRegistry(active).notifyOrFenceWriters(under: writers[0].number, to: info)
+            }
             let stays = [ImageNaming.trashed, ImageNaming.removing].map {
                 ObjectOperation.compareOmap(key: $0, expected: nil)
             }
@@ -251,7 +258,7 @@ package struct AttachmentRegistry: Sendable {
                 continue
             }
             if !attachment.isReadOnly {
-                do { try await AttachmentRegistry(active).stopRevokedWriters(under: number, to: info) } catch {
+                do { try await AttachmentRegistry(active).notifyOrFenceWriters(under: number, to: info) } catch {
                     // A migration may have replaced the header.
                     guard error.errno == Errno.noEntry, try await active.header(of: info.id, info.name) == nil else {
                         throw error
@@ -302,9 +309,9 @@ package struct AttachmentRegistry: Sendable {
         }
     }
 
-    /// Stops the writes of sessions that the header no longer allows to write. These are the sessions with
-    /// `attachment`, or the sessions without an attachment if it is nil.
-    private func stopRevokedWriters(under attachment: UInt64?, to info: ImageInfo) async throws(RBDError) {
+    /// Returns when each writer with `attachment` has applied the current header, or is fenced. Nil stands for the
+    /// sessions without an attachment.
+    private func notifyOrFenceWriters(under attachment: UInt64?, to info: ImageInfo) async throws(RBDError) {
         var confirmed: Set<Bytes> = []
         var left: [OpenHandle] = []
         for _ in 0..<ImageLimits.fencingNotices {

@@ -50,20 +50,21 @@ package struct FeatureEditor: Sendable {
                 bits ^= ImageFeature.withoutLock
                 if isOn {
                     try await blocklistUnresponsiveClients(of: info, lease)
+                    // Its path then takes the image over again, as the exclusive owner.
+                    if info.header.attachments.all.contains(where: { info.header.activePaths[$0.number] != nil }) {
+                        steps.append(.removeOmap(keys: [ImageNaming.owner]))
+                    }
                 } else {
                     steps += try await stepsWithoutLock(of: info)
                 }
             }
             steps.append(.setOmap(entries: [KeyValue(ImageNaming.features, ImageNaming.number(bits))]))
             try await store.performUncontended(steps, on: info.headerObject, name)
-            let unaware = try await clients.notifyWriters(
+            _ = try await clients.notifyWriters(
                 of: info, for: lease, nil,
                 undone:
                     "the features of image '\(store.displayName(name))' were changed, but not all of its clients have seen that"
             )
-            guard !isOn, changed.contains(.exclusiveLock) else { return }
-            // An owner that has missed the change would still trust what it has cached as the only writer.
-            try await clients.blocklist(unaware.filter { $0.client == info.header.owner?.client }, of: info, for: lease)
         }
     }
 
@@ -80,7 +81,10 @@ package struct FeatureEditor: Sendable {
             switch feature {
             case .deepFlatten where !isOn: break
             case .exclusiveLock where !info.header.hasWholeObjects:
-                throw RBDError(errno: Errno.notSupported, "\(refusal): it is a clone by blocks, flatten it first")
+                throw RBDError(
+                    errno: Errno.notSupported,
+                    "\(refusal): it is a clone by blocks: flatten it while it is closed and has no snapshots, or migrate it first"
+                )
             case .exclusiveLock:
                 guard let reason = level.refusal(of: .optionalImageFeatures, subject: "that") else { break }
                 throw RBDError(errno: Errno.notSupported, "\(refusal): \(reason)")

@@ -25,19 +25,17 @@ final class AttachedSubsystems: SubsystemDirectory {
     private let open = Mutex<[ObjectIdentifier: (path: ImagePath, uuid: String, host: String)]>([:])
     private let queries = Atomic(0)
     private let lookups = Atomic(0)
-    private let counts = Atomic(0)
+    private let usage: DiskUsageCounter
 
     /// Any peer can trigger these queries. They must not crowd out the gateway's other commands, which fence writers.
     private static let maxQueries = 128
     /// A lookup in an inactive PG continues after its discovery request has timed out.
     private static let maxLookups = 1024
-    /// So does a count of a disk's data. Its requests must not fill the pool's window.
-    private static let maxCounts = 2
-    /// A host cannot use a new path until the count has ended.
-    private static let countTimeout: Duration = .seconds(1)
     private static let timeout: Duration = .seconds(5)
 
-    init(_ cluster: Cluster, _ images: ImageDirectory) { (self.cluster, self.images) = (cluster, images) }
+    init(_ cluster: Cluster, _ images: ImageDirectory) {
+        (self.cluster, self.images, usage) = (cluster, images, DiskUsageCounter(cluster))
+    }
 
     /// Adds an address of this gateway.
     func add(_ listener: NVMeListener, announced: NVMeGateway) {
@@ -104,16 +102,6 @@ final class AttachedSubsystems: SubsystemDirectory {
         return answer == true
     }
 
-    /// Nil after an error or a timeout, and while too many other disks are being counted.
-    private func usedBytes(of disk: NVMeDisk, of host: String) async -> UInt64? {
-        let answer = try? await withTimeout(Self.countTimeout, then: .abandon) { [self] () async throws -> UInt64? in
-            defer { counts.subtract(1, ordering: .relaxed) }
-            guard counts.add(1, ordering: .relaxed).newValue <= Self.maxCounts else { return nil }
-            return try await AttachedDisk.find(disk, of: host, in: cluster)?.usedBytes(in: cluster)
-        }
-        return answer ?? nil
-    }
-
     /// All gateways. For this gateway's wildcard listener, it lists the address that the host connected to.
     private func gateways(reachedAt reached: Endpoint) async throws(OpenFailure) -> [NVMeGateway] {
         let all: [NVMeGateway] = try await ask(NVMeRequest.gateways), own = listeners.withLock { $0 }
@@ -148,7 +136,7 @@ final class AttachedSubsystems: SubsystemDirectory {
                 return NVMe.Admission(
                     export: path, controllerID: path.controllerID, uuid: Bytes(bytes),
                     serial: String(record.uuid.filter(\.isHexDigit).prefix(20)),
-                    usedBytes: { [self] in await usedBytes(of: record, of: host) },
+                    usedBytes: { [self] in await usage.usedBytes(of: record, of: host) },
                     close: { [self] in
                         open.withLock { $0[ObjectIdentifier(path)] = nil }
                         await path.close()
