@@ -2,9 +2,9 @@ import ImageCommands
 import RADOS
 import RBD
 import Reports
-import Storage
 import Synchronization
 import Tasks
+import Wire
 
 /// Counts the data of NVMe disks for their hosts.
 ///
