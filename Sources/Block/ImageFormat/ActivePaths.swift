@@ -10,9 +10,6 @@ package struct ActivePaths: Hashable, Sendable, WireRecord {
 
     package var isEmpty: Bool { clients.isEmpty }
 
-    /// True if this client instance is the active path of an attachment.
-    package func contains(client: UInt64) -> Bool { clients.values.contains(client) }
-
     /// The client instance, by the number of the attachment.
     package subscript(attachment: UInt64) -> UInt64? {
         get { clients[attachment] }

@@ -50,10 +50,8 @@ package struct FeatureEditor: Sendable {
                 bits ^= ImageFeature.withoutLock
                 if isOn {
                     try await blocklistUnresponsiveClients(of: info, lease)
-                    // Its path then takes the image over again, as the exclusive owner.
-                    if info.header.attachments.all.contains(where: { info.header.activePaths[$0.number] != nil }) {
-                        steps.append(.removeOmap(keys: [ImageNaming.owner]))
-                    }
+                    // The host's path then takes the image over again, as the exclusive owner.
+                    if Self.hasNVMeWriter(info) { steps.append(.removeOmap(keys: [ImageNaming.owner])) }
                 } else {
                     steps += try await stepsWithoutLock(of: info)
                 }
@@ -102,6 +100,10 @@ package struct FeatureEditor: Sendable {
         try await clients.blocklist(silent, of: info, for: lease)
     }
 
+    private static func hasNVMeWriter(_ info: ImageInfo) -> Bool {
+        info.header.attachments.all.contains { $0.isNVMe && !$0.isReadOnly }
+    }
+
     /// An owner would keep acting as the exclusive writer, so no owner may still have the image open. A path of an NVMe
     /// host may: it takes the image over again after any loss, and then shares it.
     private func stepsWithoutLock(of info: ImageInfo) async throws(RBDError) -> [ObjectOperation] {
@@ -109,7 +111,7 @@ package struct FeatureEditor: Sendable {
         guard let owner = info.header.owner, !owner.isShared else {
             return [isSame, .removeOmap(keys: [ImageNaming.pausedOwner])]
         }
-        if !info.header.activePaths.contains(client: owner.client),
+        if !Self.hasNVMeWriter(info),
             try await clients.openHandles(of: info).contains(where: { $0.client == owner.client })
         {
             throw RBDError(
