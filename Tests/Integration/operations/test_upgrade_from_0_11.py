@@ -45,7 +45,9 @@ def test_hosts_go_forward_back_and_forward_while_all_is_in_use(workspace, hosts,
     check("first", is_mixed=True)
     cluster.upgrade(package, second, third)
     check("new", is_mixed=True)
-    refusal = first.nacre.error("rbd", "attachment", "add", "--wait-for-space", "old-host1", "a", status=errno.EOPNOTSUPP)
+    refusal = first.nacre.error(
+        "rbd", "attachment", "add", "--wait-for-space", "old-host1", "a", status=errno.EOPNOTSUPP
+    )
     assert "needs level 12" in refusal
 
     cluster.upgrade(former, first, second, third)
@@ -93,12 +95,12 @@ def create_histories(cluster):
     enable_compression(nacre, "shards", "zstd")
     histories = [History(first, pool, SNAPSHOTS, CHANGED) for pool in ("plain", "compressed", "shards")]
     # A step of the count takes only a few omaps, so these make it last.
-    with first.host.entered(), rados.Rados(conffile=str(cluster.workspace / "ceph.conf")) as client:
-        with client.open_ioctx("plain") as pool:
-            for number in range(3000):
-                with rados.WriteOpCtx() as operation:
-                    pool.set_omap(operation, ("key",), (b"value",))
-                    pool.operate_write_op(operation, f"ballast{number}")
+    conf = str(cluster.workspace / "ceph.conf")
+    with first.host.entered(), rados.Rados(conffile=conf) as client, client.open_ioctx("plain") as pool:
+        for number in range(3000):
+            with rados.WriteOpCtx() as operation:
+                pool.set_omap(operation, ("key",), (b"value",))
+                pool.operate_write_op(operation, f"ballast{number}")
     wait_until("data is compressed", lambda: pool_statistics(nacre, "compressed")["compress_under_bytes"])
     return histories
 
