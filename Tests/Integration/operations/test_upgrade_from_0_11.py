@@ -138,10 +138,14 @@ def raise_level_and_kill_osds(cluster, histories):
     """One OSD runs for longer and longer, so some kills meet its count, and some its packing. The others take turns."""
     first, second, third = cluster.systems
     slow, others = OSD(cluster, second), [OSD(cluster, first), OSD(cluster, third)]
-    before = slow.kill()
+    # The level waits for an OSD that is down. One that is frozen has reported its release, and cannot begin to count.
+    first.nacre("osd", "set", "nodown")
+    second.systemctl("kill", "--signal=STOP", slow.unit)
     first.nacre("config", "set", "mon", "mon_level_delay", 1)
     newest = first.nacre("--version").split()[1].partition("+")[0]
     wait_until("the level rises", lambda: level(first) == newest)
+    before = slow.kill()
+    first.nacre("osd", "unset", "nodown")
     # Each changed block of the plain pool has taken a unit of 16 blocks.
     waste, states = SNAPSHOTS * CHANGED * 3 // 4, [before]
     while states[-1]["units"] > before["units"] - waste:
