@@ -130,6 +130,28 @@ import Wire
         #expect(record.isUp)
     }
 
+    /// The stuck session arrives between the boot and the first report of its successor.
+    @Test func lateSessionAfterABootIsNoRollback() {
+        report(101)
+        stop()
+        world.advance(3000)
+        var boot = osd.boot
+        (boot.known, boot.journalEnd) = (KnownEpoch(world.map), 101)
+        boot.incarnation += 1
+        let live = world.open(.osd(osd.id), incarnation: boot.incarnation)
+        world.receive(.boot(boot), from: live)
+        var statistics = OSDStatistics(
+            id: osd.id, incarnation: boot.incarnation, epoch: world.map.epoch, capacity: 10, used: 1, groups: [])
+        statistics.journalEnd = 100
+        world.receive(.statistics(statistics), from: world.open(.osd(osd.id), incarnation: boot.incarnation))
+        for position: UInt64 in 102...105 {
+            statistics.journalEnd = position
+            world.receive(.statistics(statistics), from: live)
+            world.advance(1000)
+        }
+        #expect(record.isUp)
+    }
+
     @Test func olderCopyOnAnotherHostIsRejected() {
         let before = KnownEpoch(world.map)
         stop()

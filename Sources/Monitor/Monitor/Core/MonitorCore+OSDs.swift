@@ -100,6 +100,8 @@ extension MonitorCore {
             in: draft.epoch, incarnation: boot.incarnation, endpoint: boot.endpoint,
             clusterEndpoint: boot.clusterEndpoint)
         if wasSetBack == true { admitOlderCopy(boot, &record, &draft) }
+        // An earlier session may deliver its reports before this one has sent its first.
+        journals.recordNewest(of: boot.id, in: session, now: process.nowMilliseconds)
         if let kept = record.keptReweight, !draft.map.flags.contains(.noIn) {
             (record.reweight, record.keptReweight) = (kept, nil)
         }
