@@ -36,10 +36,10 @@ DIFFERENCES = {
     "controller NN": "0x1",
     "controller MNAN": "0x1",
     "controller AERL": "0x0",
-    # Thin provisioning, but no write cache, atomic sizes or inaccessible paths. Traffic does not replace Keep Alive.
+    # Thin provisioning, but no write cache, atomic sizes or persistent loss of paths. Traffic does not replace Keep Alive.
     "controller VWC": "0x6",
     "namespace NSFEAT": "0x11",
-    "controller ANACAP": "0x53",
+    "controller ANACAP": "0x57",
     "controller ANATT": "0x1e",
     "controller CTRATT": "0x1",
     # nvmet accepts transport descriptors too, but does not say so.

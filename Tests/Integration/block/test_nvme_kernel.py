@@ -152,7 +152,8 @@ def test_discovery_needs_no_port_and_reports_new_disks(site, guest):
     address = next(iter(site.gateways))
     guest.sh(f"nvme discover -t tcp -a {address} -q {HOST} --persistent")
     # This is the netlink socket from which udev would read.
-    guest.sh("socat -u -T 60 SOCKET-RECV:16:2:15:x00000000000001000000 - >/tmp/events 2>&1 &")
+    socat = "$([ ! -d /initramfs ] || echo chroot /initramfs) socat"
+    guest.sh(f"{socat} -u -T 60 SOCKET-RECV:16:2:15:x00000000000001000000 - >/tmp/events 2>&1 &")
     subsystem = connect_lines(site.attach(site.create()))[0].subsystem
     wait_until("Linux has the event", lambda: "NVME_AEN=0x70f002" in guest.sh("tr '\\0' ' ' </tmp/events"))
     assert subsystem in guest.sh(f"nvme discover -t tcp -a {address} -q {HOST}")
