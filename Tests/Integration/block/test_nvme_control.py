@@ -36,7 +36,8 @@ DIFFERENCES = {
     "controller NN": "0x1",
     "controller MNAN": "0x1",
     "controller AERL": "0x0",
-    # Thin provisioning, but no write cache, atomic sizes or persistent loss of paths. Traffic does not replace Keep Alive.
+    # Thin provisioning, but no write cache, atomic sizes or persistent loss of paths.
+    # Traffic does not replace Keep Alive.
     "controller VWC": "0x6",
     "namespace NSFEAT": "0x11",
     "controller ANACAP": "0x57",
