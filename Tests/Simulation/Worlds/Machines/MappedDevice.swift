@@ -17,6 +17,8 @@ final class MappedDevice: DiskDriver {
     private unowned let site: Site
     /// Its name until it knows its identity.
     private var export: String
+    /// See `DeviceClaim.imageID`.
+    private var imageID: String?
     private var connection: NBDConnection?
     private var waiting: [Request] = []
     private(set) var geometry: (blocks: Int, isReadOnly: Bool)?
@@ -38,11 +40,13 @@ final class MappedDevice: DiskDriver {
     private func connect(to index: Int) {
         guard failure == nil else { return }
         guard index < gateways.count else { return site.events.after(Self.retryPause) { self.connect(to: 0) } }
-        let name = "\(export)@@device=\(String(number, radix: 16)).\(site.now)\(options)"
+        let pin = imageID.map { ",id=\($0)" } ?? ""
+        let name = "\(export)@@device=\(String(number, radix: 16)).\(site.now)\(options)\(pin)"
         let new = NBDConnection(to: gateways[index], from: stack, export: name, isStructured: false)
         connection = new
         new.onOpen = { [unowned self, unowned new] in
             (geometry, export) = (geometry ?? new.geometry, "@" + new.identity)
+            imageID = imageID ?? new.imageID
             new.onEnd = { [unowned self] _ in reconnect() }
             for request in waiting { resend(request) }
         }

@@ -18,6 +18,8 @@ final class NBDConnection {
     private(set) var geometry: (blocks: Int, isReadOnly: Bool)?
     /// What a device opens the same disk by, whatever its name is.
     private(set) var identity = ""
+    /// Only the export of a snapshot has one.
+    private(set) var imageID: String?
     var onOpen: () -> Void = {}
     /// Gets the reason. It is not called after `close`.
     var onEnd: (String) -> Void = { _ in }
@@ -119,8 +121,9 @@ final class NBDConnection {
             geometry = (input.big(22, 8) / Request.blockBytes, input.big(30, 2) & 2 != 0)
         }
         if type == 3, input.big(20, 2) == Self.descriptionInfo {
-            identity = String(
-                String(decoding: input[22..<length], as: UTF8.self).split(separator: "; identity ").last ?? "")
+            let description = String(decoding: input[22..<length], as: UTF8.self)
+            identity = String(description.split(separator: "; identity ").last ?? "")
+            imageID = description.split(separator: "; ").first { $0.hasPrefix("id ") }.map { String($0.dropFirst(3)) }
         }
         guard type == 1, option == Self.goOption else { return (length, {}) }
         phase = .transmission
