@@ -154,6 +154,7 @@ def raise_level_and_kill_osds(cluster, histories):
         print("other", other.kill())
         other.start()
         slow.start()
+        # This chooses the moment of the kill, and waits for no condition.
         time.sleep(0.05 * 1.4 ** len(states))
         states.append(slow.kill())
         print("slow", states[-1])

@@ -109,10 +109,10 @@ enum MonCommands {
             var deciding = view.quorum.filter(\.isMember)
             for name in names {
                 // A leader that removes itself may lose its reply, and its successor then gets the command again.
-                let isRemoved = view.quorum.contains {
+                let isConnected = view.quorum.contains {
                     $0.monitor.name == name && !draft.records.isJoiningMonitor($0.monitor)
                 }
-                guard isRemoved || deciding.contains(where: { $0.monitor.name == name }) else {
+                guard isConnected || deciding.contains(where: { $0.monitor.name == name }) else {
                     throw CommandFailure(ENOENT, "there is no voting monitor '\(Text.short(name))': see `mon dump`")
                 }
                 deciding.removeAll { $0.monitor.name == name }
