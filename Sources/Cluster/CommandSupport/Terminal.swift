@@ -1,4 +1,4 @@
-import Glibc
+@preconcurrency import Glibc
 
 /// Writes text immediately, even to a file or a pipe.
 package enum Terminal {
@@ -8,6 +8,13 @@ package enum Terminal {
         guard let failure = write(text, to: STDOUT_FILENO), failure != EPIPE else { return }
         printError("nacre: cannot write to standard output: \(String(cString: strerror(failure)))\n")
         exit(failure)
+    }
+
+    /// Ends the process without running the static destructors of C++ libraries. The threads of RocksDB or librados may
+    /// still use those objects, and would crash.
+    package static func exit(_ status: Int32) -> Never {
+        fflush(stdout)
+        _exit(status)
     }
 
     /// Writes to standard error.

@@ -17,7 +17,7 @@ package enum Program {
     }
 
     /// Runs the command that this process was started for.
-    package static func run() async {
+    package static func run() async -> Never {
         // Without root, Dispatch cannot raise the priority of its threads, and would log that to the system log.
         setenv("LIBDISPATCH_LOG", "NO", 0)
         var calling = Invocation()
@@ -48,6 +48,7 @@ package enum Program {
             }
             fail(commandError(error), calling.program)
         }
+        Terminal.exit(0)
     }
 
     private static func commandError(_ error: any Error) -> CommandError {
@@ -163,7 +164,7 @@ package enum Program {
 
     private static func fail(_ error: CommandError, _ program: ProgramName) -> Never {
         Terminal.printError(program.line(error))
-        exit(program.status(of: error))
+        Terminal.exit(program.status(of: error))
     }
 }
 

@@ -1,6 +1,5 @@
 import ArgumentParser
 import CommandSupport
-import Glibc
 import MonitorCommands
 import RADOS
 import Tasks
@@ -49,7 +48,7 @@ struct MaintenanceLockCommand: AsyncParsableCommand {
             try await lockOptions.withMaintenanceLockClient(command[0]) { own, output in
                 status = try await LockedCommand(LocalServices(), own, output: output).run(command)
             }
-            if status != 0 { Glibc.exit(status) }
+            if status != 0 { Terminal.exit(status) }
         }
     }
 }
