@@ -5,12 +5,11 @@ import json
 import re
 import signal
 import time
-from pathlib import Path
 
 import pytest
+from harness.clock import Clock
 from harness.commands import Command
 from harness.disks import KIB, random_bytes
-from harness.packages import need_packages
 from harness.processes import wait_until
 from harness.s3 import (
     PAST,
@@ -31,24 +30,10 @@ pytestmark = pytest.mark.soak("clients")
 YEAR = 365 * 86400
 
 
-class Clock:
-    """The wall clock of the processes that get `env`."""
-
-    def __init__(self, workspace, offset):
-        need_packages("gcc")
-        self.file, self.env = workspace / "clock", {"LD_PRELOAD": workspace / "clock.so"}
-        source = Path(__file__).with_name("shifted_clock.c")
-        Command(workspace, "gcc")("-shared", "-fPIC", f'-DOFFSET_LINK="{self.file}"', "-o", "clock.so", source)
-        self.set(offset)
-
-    def set(self, offset):
-        self.file.with_suffix(".new").symlink_to(str(offset))
-        self.file.with_suffix(".new").replace(self.file)
-
-    def gateway(self, cluster, key):
-        with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(cluster.nacre, "env", cluster.env | self.env)
-            return S3Gateway(cluster, "shifted", key)
+def shifted_gateway(cluster, clock, key):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(cluster.nacre, "env", cluster.env | clock.env)
+        return S3Gateway(cluster, "shifted", key)
 
 
 @pytest.mark.core
@@ -82,7 +67,7 @@ def test_renamed_pool_is_not_replaced(s3_cluster):
 def test_wrong_clock_is_reported_and_has_no_effect_once_corrected(s3_cluster, workspace):
     nacre, clock = s3_cluster.nacre, Clock(workspace, YEAR)
     nacre("config", "set", "global", "s3_lifecycle_day_seconds", 4)
-    gateway = clock.gateway(s3_cluster, nacre.json("s3", "user", "create", "alice"))
+    gateway = shifted_gateway(s3_cluster, clock, nacre.json("s3", "user", "create", "alice"))
     removed = gateway.restricted_key()
     account = SwiftAccount(gateway)
     assert SwiftAccount(gateway, removed)("HEAD", "") == 204

@@ -4,7 +4,7 @@ import Monitor
 import Testing
 import Wire
 
-/// What release 0.11 has stored or sent, and its sample in `tools/releases` does not have.
+/// What releases have stored or sent, and their samples in `tools/releases` do not have.
 @Suite struct PinnedRecordTests {
     private func records(_ key: String, _ value: String) -> MonitorRecords {
         MonitorRecords([Bytes(key): Bytes(value)])
@@ -37,6 +37,16 @@ import Wire
             """
         #expect(String(try #require(records("webhook", value).webhook).json()) == value)
         for kind in ["json", "slack", "discord", "teams"] { #expect(WebhookRecord.Kind(rawValue: kind) != nil) }
+    }
+
+    @Test func namedReceiverIsPinned() throws {
+        let value = """
+            {"alerts":[{"checks":["OSD_DOWN"],"effect":"redundancy","id":"i","messages":1,"quiet_seconds":2,\
+            "subjects":["s"],"text":"t","time":3,"worst_effect":"data-loss"}],"envelope":{"from":"a","to":["b"]},\
+            "epoch":4,"failures":0,"kind":"email","name":"pager","retry_time":5,"severity":"outage","url":"u"}
+            """
+        #expect(records("webhook/pager", value).webhooks.map { String($0.json()) } == [value])
+        #expect(WebhookRecord.Kind(rawValue: "heartbeat") != nil)
     }
 
     @Test func daemonReportIsPinned() throws {

@@ -2,9 +2,11 @@
 
 import json
 import sys
+import time
 from pathlib import Path
 from typing import Any
 
+from harness.clock import Clock
 from harness.processes import CommandError, Process
 from harness.single_host import SingleHost
 from harness.workspace import NACRE, TOP, Environment, Workspace
@@ -30,7 +32,10 @@ def assert_no_differences(output: str) -> None:
 
 
 class SampleHost(SingleHost):
-    """Starts `nacre up` in the directory `cluster`, with the master keys for S3 beside it, if there are any."""
+    """Starts `nacre up` in the directory `cluster`, with the master keys for S3 beside it, if there are any.
+
+    A sample with entries of `undo` starts with the clock of its day, so that they have not expired.
+    """
 
     def __init__(self, workspace: Workspace) -> None:
         self.s3, self.nvme = workspace.address(), workspace.address()
@@ -41,6 +46,14 @@ class SampleHost(SingleHost):
         # Clients that are still connected when the cluster is killed.
         self.connections: list[object] = []
         self.second_mds: Process | None = None
+        if (workspace / "undo.json").exists():
+            an_hour_later = self.load("undo.json")["time"] + 3600
+            self.env |= Clock(workspace, min(0, an_hour_later - int(time.time()))).env
+        self.start()
+
+    def restart_with_true_clock(self) -> None:
+        self.process.stop(STOP_TIMEOUT)
+        del self.env["LD_PRELOAD"]
         self.start()
 
     def require_keys(self) -> None:

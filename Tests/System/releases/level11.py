@@ -372,7 +372,7 @@ def check_records(host: SampleHost) -> None:
     assert "noautoscale" in host.nacre.json("osd", "dump")["flags"], "a flag is gone"
 
 
-# `add_damage` restarts the cluster, so it comes before all else.
+# `add_damage` restarts the cluster, so it comes first. `add_records` comes last.
 ADDITIONS = (
     add_compression,
     add_writers,
@@ -383,7 +383,6 @@ ADDITIONS = (
     add_s3_policy,
     add_subvolumes,
     add_dashboard,
-    add_records,
 )
 CHECKS = (
     check_records,

@@ -14,7 +14,7 @@ from harness.erasure import ErasurePool
 from harness.processes import FAILURES, exit_on_signals, kill_all, wait_until
 from harness.workspace import NACRE, Workspace, standalone_workspace
 
-from . import level11
+from . import level11, level12
 from .host import LONG_TIMEOUT, RELEASES, SampleHost, run_results_script, run_script
 
 # The images and snapshots whose digests are recorded.
@@ -149,6 +149,7 @@ def make_sample(workspace: Workspace, archive: Path) -> None:
     (workspace / "cluster.master-keys").write_bytes(b"7 " + base64.b64encode(os.urandom(32)) + b"\n")
     host = SampleHost(workspace)
     host.require_keys()
+    level12.add_generation(host)
     level11.add_damage(host)
     add_images(host)
     add_erasure_pool(host)
@@ -158,12 +159,12 @@ def make_sample(workspace: Workspace, archive: Path) -> None:
     add_backups(host)
     add_mirror(host)
     add_file_system(host)
-    for add in level11.ADDITIONS:
+    for add in level12.add_packed_blocks, *level11.ADDITIONS, *level12.ADDITIONS, level11.add_records:
         add(host)
     host.nacre("osd", "crush", "add-bucket", "r1", "rack")
     host.nacre("osd", "blocklist", "add", "client.aa")
     kill_during_recovery(host)
-    files = f"{ARCHIVED_FILES} {level11.FILES}".split()
+    files = f"{ARCHIVED_FILES} {level11.FILES} {level12.FILES}".split()
     Command(workspace, "tar")("--sparse", "-I", "zstd -19 -T0 --long", "-cf", archive.name, *files)
     size = (workspace / archive.name).stat().st_size
     assert size < MAX_SAMPLE_BYTES, f"the sample has {size} bytes, and the limit is {MAX_SAMPLE_BYTES}: store less"

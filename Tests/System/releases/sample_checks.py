@@ -1,19 +1,26 @@
 """Checks of a running sample. Each reads what the release stored, and then changes it."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from harness.disks import qemu_io
 from harness.erasure import Pool
 from harness.processes import wait_until
 from harness.workspace import NACRE
 
-from . import level11
+from . import level11, level12
 from .host import LONG_TIMEOUT, STOP_TIMEOUT, SampleHost, assert_no_differences, run_script
 
+Check = Callable[[SampleHost], None]
 
-def checks_for(host: SampleHost) -> list[Callable[[SampleHost], None]]:
+
+def checks_for(host: SampleHost) -> list[Check]:
     """The checks of the features that the sample has. Their order matters, because they change it."""
-    by_file = {
+
+    def with_file(checks_by_file: dict[str, Sequence[Check]]) -> list[Check]:
+        return [check for name, checks in checks_by_file.items() if (host.workspace / name).exists() for check in checks]
+
+    first = with_file({"undo.json": [level12.check_undo]})
+    by_file: dict[str, Sequence[Check]] = {
         "answers.json": [check_command_output, check_image_features],
         "objects.json": [check_s3_objects],
         "buckets.json": [check_s3_buckets],
@@ -21,11 +28,12 @@ def checks_for(host: SampleHost) -> list[Callable[[SampleHost], None]]:
         "seed": [check_mirror],
         "files.txt": [check_files],
         "records.json": level11.CHECKS,
+        "packed.json": level12.CHECKS,
     }
     erasure = [check_erasure_pool] if "coded" in host.nacre.lines("osd", "pool", "ls") else []
-    optional = [check for name, checks in by_file.items() if (host.workspace / name).exists() for check in checks]
-    offline = [level11.check_export] if (host.workspace / "pg.export").exists() else []
-    return [check_images, check_rados, *erasure, *optional, check_new_changes, check_stop, *offline, check_stores]
+    online = [*first, check_images, check_rados, *erasure, *with_file(by_file), check_new_changes]
+    offline = with_file({"pg.export": [level11.check_export], "monitors.backup": [level12.check_monitor_backup]})
+    return [*online, check_stop, *offline, check_stores]
 
 
 def assert_same_images(host: SampleHost, image: str, other: str) -> None:
