@@ -77,6 +77,17 @@ import Wire
         #expect(try problems()[0].cause.hasPrefix("Host store2 is down"))
     }
 
+    @Test func unexplainedWaitNamesTheHostThatIsCutOff() throws {
+        stop(2, 3)
+        let group = try #require(world.map.poolsInOrder.first?.groups.first { _ in true })
+        let osd = try #require(world.map.placement(of: group).primary)
+        let report = #"{"failures":[],"jobs":[],"kind":"NBD","name":"n","wait":{"osd":\#(osd.rawValue),"seconds":40}}"#
+        _ = try world.run("daemon report", input: Bytes(report))
+        let first = try problems()[0]
+        #expect(first.cause.hasPrefix("Host store2 is down or cut off. NBD n: a request has waited for 40 s"))
+        #expect(first.remedy.hasPrefix("If these clients run on store2"))
+    }
+
     @Test func muteMakesNoProblemMilder() throws {
         stop(2, 3)
         _ = try world.run("health mute", ["code": "PG_DEGRADED"])

@@ -8,6 +8,7 @@ import json
 import random
 import shutil
 import time
+import types
 import uuid
 
 from harness.compression import pool_statistics
@@ -17,7 +18,6 @@ from harness.disks import KIB, MIB, assert_same
 from harness.images import connect
 from harness.nvme import Controller, host_nqn, retrying
 from harness.processes import wait_until
-from harness.s3 import s3_client
 from harness.s3_access import signed_request
 from harness.space import BLOCK
 from harness.volumes import Volumes
@@ -146,11 +146,13 @@ def add_claim(host: SampleHost) -> None:
     """The volume of the claim is a clone. Its deleted parent has lost what the clone cannot read."""
     volumes = Volumes(Driver(host.workspace, host, "controller"), "rbd")
     parent = volumes.create("parent", 8 * MIB)
-    write(host, "rbd/parent", 3, 64 * KIB)
+    export = f"rbd/parent@@attachment={volumes.attach(parent)}"
+    write(host, export, 3, 64 * KIB)
     claim = {"csi.storage.k8s.io/pvc/namespace": "shop", "csi.storage.k8s.io/pvc/name": "data"}
     volumes.create("claimed", 8 * MIB, source=parent, parameters=claim)
-    with connect(f"{host.uri}/rbd/parent") as disk:
+    with connect(f"{host.uri}/{export}") as disk:
         disk.pwrite(b"x" * BLOCK, 5 * MIB)
+    volumes.detach(parent)
     volumes.delete(parent)
     volumes.controller.stop()
 
@@ -161,18 +163,23 @@ def check_claim(host: SampleHost) -> None:
     assert_same(host.content("claimed"), (b"\3" * 64 * KIB).ljust(8 * MIB, b"\0"))
 
 
+def s3_request(host: SampleHost, method: str, path: str, body: str = "") -> str:
+    """As the user of `add_s3_policy`."""
+    gateway = types.SimpleNamespace(url=f"http://{host.s3}", key=host.load("owner.json"))
+    status, text = signed_request(gateway, method, path, body)
+    assert status == 200, text
+    return str(text)
+
+
 def add_blocked_encryption(host: SampleHost) -> None:
-    """The bucket belongs to the user of `add_s3_policy`."""
-    url, key = f"http://{host.s3}", host.load("owner.json")
-    s3_client(url, key).create_bucket(Bucket="blocked")
+    s3_request(host, "PUT", "/blocked")
     rule = "<Rule><BlockedEncryptionTypes><EncryptionType>SSE-C</EncryptionType></BlockedEncryptionTypes></Rule>"
     body = f"<ServerSideEncryptionConfiguration>{rule}</ServerSideEncryptionConfiguration>"
-    assert signed_request(url, key, "PUT", "/blocked?encryption", body.encode()).status == 200
+    s3_request(host, "PUT", "/blocked?encryption", body)
 
 
 def check_blocked_encryption(host: SampleHost) -> None:
-    answer = signed_request(f"http://{host.s3}", host.load("owner.json"), "GET", "/blocked?encryption")
-    assert b"SSE-C" in answer.body, "a bucket has lost its blocked encryption"
+    assert "SSE-C" in s3_request(host, "GET", "/blocked?encryption"), "a bucket has lost its blocked encryption"
 
 
 def add_token(host: SampleHost) -> None:
@@ -180,7 +187,7 @@ def add_token(host: SampleHost) -> None:
 
 
 def check_token(host: SampleHost) -> None:
-    script = Client(open_dashboard(host).server, (host.workspace / "token").read_text())
+    script = Client(open_dashboard(host).dashboard, (host.workspace / "token").read_text())
     assert change(script, "image/create", image="rbd/by-token", size="1M")["user"] == "token:deploy"
 
 

@@ -52,6 +52,15 @@ extension ClusterView {
 
     /// What a request waits for, as far as the daemon and the OSDs have reported it.
     package func cause(of wait: DaemonReport.Wait) -> String {
+        reportedCause(of: wait)
+            ?? "\(wait.osd.map { described(OSDID($0)) } ?? "its OSD") has not answered for pg \(wait.pgid ?? ""), and "
+            + "reports no cause: check the link, also with large packets, and the load of its host"
+    }
+
+    private func described(_ osd: OSDID) -> String { "\(osd)" + (map.osds[osd]?.endpoint.map { " at \($0)" } ?? "") }
+
+    /// Nil if the OSD is up and knows of no problem.
+    func reportedCause(of wait: DaemonReport.Wait) -> String? {
         if let reason = wait.reason { return reason }
         let name = "pg \(wait.pgid ?? "")"
         let state = map.poolsInOrder.first { wait.pgid?.hasPrefix("\($0.id).") == true }
@@ -59,16 +68,13 @@ extension ClusterView {
         if map.flags.words.contains(where: { $0.hasPrefix("pause") }) {
             return "the OSDs are paused: run `nacre osd unpause`"
         }
-        guard let osd = wait.osd.map({ OSDID($0) }), let record = map.osds[osd], record.isUp else {
+        guard let osd = wait.osd.map({ OSDID($0) }), map.isUp(osd) else {
             return "\(name) \(state?.reason ?? "has no primary"): start the OSDs that are down"
         }
-        let address = record.endpoint.map { " at \($0)" } ?? ""
         if let error = wait.connectionError {
-            return "it cannot reach \(osd)\(address) (\(error)): check the link, and this port in the firewalls"
+            return "it cannot reach \(described(osd)) (\(error)): check the link, and this port in the firewalls"
         }
-        if let state, let cause = cause(in: state, at: osd) { return cause }
-        return "\(osd)\(address) has not answered for \(name), and reports no cause: check the link, also with large "
-            + "packets, and the load of its host"
+        return state.flatMap { cause(in: $0, at: osd) }
     }
 
     private func cause(in state: PGState, at osd: OSDID) -> String? {
