@@ -165,7 +165,11 @@ def make_sample(workspace: Workspace, archive: Path) -> None:
     host.nacre("osd", "blocklist", "add", "client.aa")
     kill_during_recovery(host)
     files = f"{ARCHIVED_FILES} {level11.FILES} {level12.FILES}".split()
-    Command(workspace, "tar")("--sparse", "-I", "zstd -19 -T0 --long", "-cf", archive.name, *files)
+    # Without the journals' zeros, and in one thread, zstd finds what the OSDs have in common.
+    for path in *host.path.glob("osd.*/block"), *host.path.glob("osd.*/meta/ballast"):
+        Command(workspace, "fallocate")("--dig-holes", path)
+    compression = "--sparse", "--sort=name", "-I", "zstd -19 --single-thread --long"
+    Command(workspace, "tar")(*compression, "-cf", archive.name, *files)
     size = (workspace / archive.name).stat().st_size
     assert size < MAX_SAMPLE_BYTES, f"the sample has {size} bytes, and the limit is {MAX_SAMPLE_BYTES}: store less"
     shutil.move(workspace / archive.name, archive)
