@@ -11,7 +11,7 @@ import subprocess
 import sys
 
 # These depend on when the cluster is asked.
-CHANGING = ("access_timestamp", "modify_timestamp", "current_num_bytes", "current_num_objects")
+CHANGING = ("access_timestamp", "modify_timestamp", "current_num_bytes", "current_num_objects", "paths")
 # Release 0.2 listed these for images that did not have them. See release 0.3 in CHANGELOG.md.
 CORRECTED = r', object-map, fast-diff, deep-flatten|,"object-map","fast-diff","deep-flatten"'
 
