@@ -25,9 +25,17 @@ final class HealthOracle {
 
     init(_ run: Circumstances) { self.run = run }
 
+    private var unplacedPool: Pool? {
+        let map = run.map
+        return map.poolsInOrder.first { pool in
+            map.placements(of: pool).contains { $0.up.count { $0 != .none } < Int(pool.size) }
+        }
+    }
+
     /// Call this every second.
     func check() {
         let cluster = run.site.cluster
+        unplacedSince = unplacedPool == nil ? nil : unplacedSince ?? run.now
         if let verdict = cluster.rollbackVerdicts.first {
             run.report(.health, "it says that an OSD's machine was rolled back, although none was", verdict)
         }
@@ -53,18 +61,13 @@ final class HealthOracle {
     }
 
     private func judge(_ report: HealthReport) {
-        let map = run.map
-        let unplaced = map.poolsInOrder.first { pool in
-            map.placements(of: pool).contains { $0.up.count { $0 != .none } < Int(pool.size) }
-        }
-        unplacedSince = unplaced == nil ? nil : unplacedSince ?? run.now
         if let period = run.soleFault {
             let limit = period.fault.kind == .slowDisk ? Self.detection.ofSlowDisk : Self.detection.usual
             if period.start < run.ago(seconds: limit) { checkNaming(period.fault, report) }
         }
         checkTwins(isReported: report.checks["NVME_HOST_SHARED"] != nil)
         guard report.isSilent else { return lastWarning = run.now }
-        if let unplaced, let unplacedSince, unplacedSince < run.ago(seconds: 20) {
+        if let unplaced = unplacedPool, let unplacedSince, unplacedSince < run.ago(seconds: 20) {
             run.report(.health, "it is OK while a pool's rule finds too few OSDs", "pool \(unplaced.name)")
         }
         // Under an I/O limit, the requests that have waited for a fault need a while to pass.
