@@ -7,7 +7,7 @@ release_packages=(libarchive-tools libnghttp2-14 openssl python3-boto3 python3-c
 
 # exec_with_harness ARGUMENT...: replaces this process by Debian's Python, which has the bindings of libnbd.
 exec_with_harness() {
-  need_packages python3-libnbd python3-pytest >&2
+  need_packages libnbd-bin python3-libnbd python3-pytest >&2
   need_nacre
   # PYTHONOPTIMIZE would remove the assertions.
   unset PYTHONHOME PYTHONOPTIMIZE
