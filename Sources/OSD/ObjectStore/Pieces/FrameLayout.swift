@@ -118,12 +118,16 @@ struct CompressedBlocks: Sendable {
     let checksums: [UInt32]
 
     /// Compresses the blocks of the mask, which follow each other in `plain`. Nil if they need more than `maxBlocks`.
-    init?(_ plain: UnsafeRawBufferPointer, blocks: UInt16, algorithm: CompressionAlgorithm, maxBlocks: Int) {
+    init?(
+        _ plain: UnsafeRawBufferPointer, blocks: UInt16, algorithm: CompressionAlgorithm, maxBlocks: Int,
+        beforeFrame: () -> Void = {}
+    ) {
         let blockSize = StoreLimits.blockSize
         precondition(blocks != 0 && plain.count == blocks.nonzeroBitCount * blockSize, "\(plain.count) plain bytes")
         var layout = FrameLayout(blocks: blocks, algorithm: algorithm), bytes: [UInt8] = []
         bytes.reserveCapacity(plain.count)
         for frame in layout.frames {
+            beforeFrame()
             let input = plain[(frame * FrameLayout.blocksPerFrame * blockSize)...].prefix(layout.plainLength(of: frame))
             layout.checksums[frame] = Self.appendFrame(UnsafeRawBufferPointer(rebasing: input), algorithm, to: &bytes)
             guard bytes.count <= min(maxBlocks, FrameLayout.maxStoredBlocks) * blockSize else { return nil }

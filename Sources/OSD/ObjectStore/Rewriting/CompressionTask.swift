@@ -1,3 +1,4 @@
+import Glibc
 import Synchronization
 import Wire
 
@@ -34,10 +35,14 @@ final class CompressionTask: Sendable {
         return CompressionTask(bytes, blocks: kept, goal: nil)
     }
 
-    func run() {
+    /// Linux lets a thread use up its time slice before one that has just woken. So on busy processors, each message of a
+    /// client's write would wait for milliseconds, unless the task yields.
+    func run(yields: Bool = false) {
         guard let goal else { return }
         let result = plain.withUnsafeBytes {
-            CompressedBlocks($0, blocks: blocks, algorithm: goal.algorithm, maxBlocks: goal.maxBlocks)
+            CompressedBlocks($0, blocks: blocks, algorithm: goal.algorithm, maxBlocks: goal.maxBlocks) {
+                if yields { sched_yield() }
+            }
         }
         output.withLock { $0 = result }
     }

@@ -30,6 +30,8 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
     /// Jobs that unpack take turns with the others.
     private var hasJustUnpacked = false
     private var phase = Phase.idle
+    /// True if clients are active, and do not wait for the current step.
+    private var yieldsToClients = false
     /// The rest of the current step. The users of its groups are pinned.
     private var rewrites = Deque<Rewrite>()
     var pace = RewritePace()
@@ -249,6 +251,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Ends a job, or looks for the next one. Returns true if the owner must start a load for `planStep`.
     func beginStep(isUrgent: Bool, _ writer: inout KeyBatchWriter) throws(StoreError) -> Bool {
+        yieldsToClients = !isUrgent && pace.allowance != nil
         if let current = job {
             guard current.isDone else { return true }
             current.putRejections(&writer)
@@ -319,8 +322,8 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
         for user in step.flatMap(\.group.users) { user.object.pins += 1 }
         rewrites = Deque(step)
         withoutGain.steps += 1
-        let tasks = step.map(\.task)
-        device.compute({ for task in tasks { task.run() } }, tag: IOTag(.rewrite, 0))
+        let (tasks, yields) = (step.map(\.task), yieldsToClients)
+        device.compute({ for task in tasks { task.run(yields: yields) } }, tag: IOTag(.rewrite, 0))
     }
 
     func completeCompression() { phase = .applying }
