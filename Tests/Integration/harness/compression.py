@@ -21,9 +21,10 @@ def compressible_bytes(size: int, seed: object = "") -> bytes:
 
 def enable_compression(nacre: Command, pool: str, algorithm: str = "lz4") -> None:
     """Also makes data cold after a second, so the cluster must not be the shared one."""
-    nacre("config", "set", "osd", "osd_compression_delay", 1)
     nacre("osd", "pool", "set", pool, "compression_algorithm", algorithm)
     nacre("osd", "pool", "set", pool, "compression_mode", "force")
+    # Blocks that are packed before that do not count as compressed.
+    nacre("config", "set", "osd", "osd_compression_delay", 1)
 
 
 def pool_statistics(nacre: Command, pool: str) -> dict[str, int]:

@@ -117,7 +117,9 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
 
     private var sparseBlocks: Int { packs ? RewriteLimits.sparseUnitBlocksWithPacking : RewriteLimits.sparseUnitBlocks }
 
-    private var gaps: Int { allocator.space.units.freePartBlocks }
+    private var parts: EmptyingSchedule.Blocks {
+        .init(gaps: allocator.space.units.freePartBlocks, used: allocator.space.units.usedPartBlocks)
+    }
 
     /// How much the gaps must grow before a pass begins.
     private var gapLimit: Int {
@@ -125,15 +127,14 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
         let divisor = allocator.space.isFull ? RewriteLimits.gapDivisorWhenFull : RewriteLimits.gapDivisor
         var limit = blocks == 0 ? .max : blocks / divisor
         if packs {
-            let parts =
-                allocator.space.units.usedPartBlocks / (isNearfull ? divisor : RewriteLimits.packedGapDivisor)
+            let ofParts = parts.used / (isNearfull ? divisor : RewriteLimits.packedGapDivisor)
             let used = Int(allocator.space.usage.used) / StoreLimits.blockSize
-            limit = min(limit, max(parts, used / RewriteLimits.usedSpaceDivisor))
+            limit = min(limit, max(ofParts, used / RewriteLimits.usedSpaceDivisor))
         }
         return max(RewriteLimits.minGapBlocks, limit)
     }
 
-    private var hasGapsToClose: Bool { emptying.isActive || emptying.isDue(gaps: gaps, limit: gapLimit) }
+    private var hasGapsToClose: Bool { emptying.isActive || emptying.isDue(parts, limit: gapLimit) }
 
     /// Whether the object's pool has a policy or compressed data.
     func compresses(_ object: ObjectID) -> Bool { hasCompression && compresses(object.owningPool) }
@@ -172,7 +173,7 @@ final class Rewriter<Device: BlockDevice, Keys: KeyValueStore> {
         mustUpdatePools = true
         updateActivity()
         let isBehind = job?.unpacks == false || queue.needsScan || queue.backlog.readyCount > 0
-        if !isBehind || queue.isPastListing, emptying.advance(gaps: gaps, limit: gapLimit, isBehind: isBehind) {
+        if !isBehind || queue.isPastListing, emptying.advance(parts, limit: gapLimit, isBehind: isBehind) {
             queue.listAllObjects()
         }
         queue.secondPassed()
