@@ -3,6 +3,7 @@
 import uuid
 
 from ..manual import Page
+from ..processes import CommandError
 from .guests import MEMORY_MIB, Guest, install_guest_system, kernel_parameters
 from .hosts import addresses
 
@@ -76,7 +77,11 @@ class Domain(Guest):
         self.host = system
 
     def migrate(self, target):
-        self.host.sh(self.page({"host2": target.name}).line("Operation", "virsh migrate"))
+        try:
+            self.host.sh(self.page({"host2": target.name}).line("Operation", "virsh migrate"))
+        except CommandError as error:
+            error.add_note(target.run("tail", "-n", "40", f"/var/log/libvirt/qemu/{self.name}.log"))
+            raise
         assert self.host.run("virsh", "domstate", self.name).strip() == "shut off"
         self.host = target
         self.wait_for_progress(target)
