@@ -179,6 +179,16 @@ import Wire
         #expect(keys("mon.onyx").isSuperset(of: before))
     }
 
+    /// As the monitor `a` of a dead first host, whose vote a spare monitor has taken.
+    @Test func absentStandbyMonitorLeavesWithTheHostAtItsAddress() throws {
+        try #require(try ask("auth volunteer", ["name": "b", "address": "10.0.0.2:6790"]).errno == 0)
+        try #require(try ask("auth get", ["entity": "mon.b"]).errno == 0)
+        try drain()
+        _ = try step()
+        #expect(try ask("auth get", ["entity": "mon.b"]).errno == ENOENT)
+        #expect(!world.core.records.joiningMonitorNames.contains("b"))
+    }
+
     @Test func removalIsRefusedWhileOtherDaemonIsDown() throws {
         try drain()
         world.core.sessionInterrupted(osds[2].session)

@@ -93,9 +93,17 @@ extension HostCommands {
         }
     }
 
-    /// The host's monitor if it is waiting for a vote. It may be offline.
+    /// The host's monitor if it is waiting for a vote. It may be offline. The monitor of a cluster's first host does not
+    /// have that host's name, so it is found by its address.
     private static func waitingMonitor(of host: HostTable.Host, _ view: ClusterView) -> [String] {
-        view.records.joiningMonitorNames.filter { $0 == host.name }
+        let (table, records) = (HostTable(view), view.records)
+        return records.joiningMonitorNames.filter { name in
+            if let owner = records.host(ofMonitor: name) ?? table[name]?.name { return owner == host.name }
+            guard let address = records[MonitorRecords.joiningMonitorKey(name)].flatMap({ Endpoint(String($0)) })
+            else { return false }
+            let near = view.map.osdsInOrder.filter { $0.record.endpoint?.host == address.host }
+            return !near.isEmpty && near.allSatisfy { host.osds.contains($0.id) }
+        }
     }
 
     /// Makes these monitors the voters, without the host's monitor. An even number of voters tolerates no more failures
