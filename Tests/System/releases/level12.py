@@ -1,7 +1,7 @@
 """What level 12 has added to a sample. Each `add_` function has its check beside it.
 
-The other parts of a sample also have this level's maps, inodes, backups and counts of space. `PinnedRecordTests` has the
-receivers of alerts.
+The other parts of a sample also have this level's maps, inodes, backups and counts of space. `PinnedRecordTests` has
+the receivers of alerts.
 """
 
 import json
@@ -51,7 +51,7 @@ def scatter(host: SampleHost, image: str, seed: int) -> None:
 def is_packed(host: SampleHost) -> bool:
     """Without packing, most scattered blocks take 64 KiB on each of three OSDs."""
     statistics = pool_statistics(host.nacre, "packed")
-    return 20 * SNAPSHOTS * BLOCK < statistics["stored"] and statistics["bytes_used"] < 3 * 4 * statistics["stored"]
+    return statistics["stored"] > 20 * SNAPSHOTS * BLOCK and statistics["bytes_used"] < 3 * 4 * statistics["stored"]
 
 
 def add_packed_blocks(host: SampleHost) -> None:

@@ -17,7 +17,9 @@ def checks_for(host: SampleHost) -> list[Check]:
     """The checks of the features that the sample has. Their order matters, because they change it."""
 
     def with_file(checks_by_file: dict[str, Sequence[Check]]) -> list[Check]:
-        return [check for name, checks in checks_by_file.items() if (host.workspace / name).exists() for check in checks]
+        return [
+            check for name, checks in checks_by_file.items() if (host.workspace / name).exists() for check in checks
+        ]
 
     first = with_file({"undo.json": [level12.check_undo]})
     by_file: dict[str, Sequence[Check]] = {

@@ -93,7 +93,8 @@ struct DaemonDiagnosis {
         if !hosts.isEmpty, waits.contains(where: { view.reportedCause(of: $0) == nil }) {
             let suspects = "\(Wording.named("host", hosts)) \(hosts.count == 1 ? "is" : "are") down or cut off"
             problem.cause = "\(Wording.sentence(suspects)) \(problem.cause)"
-            problem.remedy = "If these clients run on \(Wording.list(hosts)), repair the network there, and check its MTU."
+            problem.remedy =
+                "If these clients run on \(Wording.list(hosts)), repair the network there, and check its MTU."
         }
         return problem
     }
