@@ -41,9 +41,9 @@ import Wire
 
     @Test func namedReceiverIsPinned() throws {
         let value = """
-            {"alerts":[{"checks":["OSD_DOWN"],"effect":"redundancy","id":"i","messages":1,"quiet_seconds":2,\
-            "subjects":["s"],"text":"t","time":3,"worst_effect":"data-loss"}],"envelope":{"from":"a","to":["b"]},\
-            "epoch":4,"failures":0,"kind":"email","name":"pager","retry_time":5,"severity":"outage","url":"u"}
+            {"alerts":[{"checks":["OSD_DOWN"],"effect":"redundancy_reduced","id":"i","messages":1,"quiet_seconds":2,\
+            "subjects":["s"],"text":"t","time":3,"worst_effect":"data_lost"}],"envelope":{"from":"a","to":["b"]},\
+            "epoch":4,"failures":0,"kind":"email","name":"pager","retry_time":5,"severity":"clients_stopped","url":"u"}
             """
         #expect(records("webhook/pager", value).webhooks.map { String($0.json()) } == [value])
         #expect(WebhookRecord.Kind(rawValue: "heartbeat") != nil)
