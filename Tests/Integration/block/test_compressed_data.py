@@ -82,6 +82,8 @@ def test_compressed_data_survives_overwrites_snapshots_and_a_crash(start_pool):
 @pytest.mark.parametrize("length", [BLOCK, UNIT // 2, UNIT])
 def test_reports_agree_with_the_space_of_thin_and_busy_data(start_pool, length):
     cluster, images = start_pool("replicated")
+    # Blocks that an OSD packs before the pool is compressed would not count.
+    enable_compression(cluster.nacre, "pool")
     disk, offsets = empty_disk(images, SIZE), range(UNIT - length, SIZE, UNIT)
 
     def agreed_space():
@@ -91,7 +93,6 @@ def test_reports_agree_with_the_space_of_thin_and_busy_data(start_pool, length):
         return raw if max(abs(pool["bytes_used"] - raw), abs(raw + saved - 3 * SIZE)) < MIB / 2 else 0
 
     write(disk, offsets, length)
-    enable_compression(cluster.nacre, "pool")
     wait_until_compressed(cluster.nacre, "pool", 3 * SIZE)
     cold = wait_until("USED and SAVED match the OSDs", agreed_space)
     cluster.nacre("config", "set", "osd", "osd_compression_delay", 86400)
