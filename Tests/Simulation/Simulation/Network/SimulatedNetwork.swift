@@ -163,7 +163,16 @@ package final class SimulatedNetwork {
     private func schedule(_ pipe: Pipe, noEarlier delay: UInt64 = 0) {
         let time = max(events.now + max(latency(), delay), pipe.lastArrival + 1)
         pipe.lastArrival = time
-        events.after(time - events.now) { [self] in arrive(pipe) }
+        pipe.scheduledItems += 1
+        events.after(time - events.now) { [self] in
+            pipe.scheduledItems -= 1
+            arrive(pipe)
+        }
+    }
+
+    /// Only the last item keeps trying a receiver that does not read, so the work does not grow with the backlog.
+    private func holdBack(_ pipe: Pipe) {
+        if pipe.scheduledItems > 0 { pipe.heldItems += 1 } else { schedule(pipe, noEarlier: 20_000) }
     }
 
     private func arrive(_ pipe: Pipe) {
@@ -181,7 +190,9 @@ package final class SimulatedNetwork {
         if verdict == .reset || pipe.isRejected && !pipe.chunks.isEmpty { return reset(pipe) }
         if self.verdict(on: pipe.packet.reply) == .pass { pipe.lastAcknowledgement = events.now }
         guard !pipe.isRejected else { return discard(pipe) }
-        if pipe.isPaused || isStalled(pipe.to.entity) { return schedule(pipe, noEarlier: 20_000) }
+        if pipe.isPaused || isStalled(pipe.to.entity) { return holdBack(pipe) }
+        for _ in 0..<pipe.heldItems { schedule(pipe) }
+        pipe.heldItems = 0
         guard !pipe.chunks.isEmpty else {
             if pipe.isEnding { hangUp(pipe) }
             return

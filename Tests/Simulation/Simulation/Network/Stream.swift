@@ -88,6 +88,10 @@ package final class Pipe {
     /// Broken: all data sent on it is lost.
     var isCut = false
     var lastArrival: UInt64 = 0
+    /// Chunks, or the end, that have an event for their arrival.
+    var scheduledItems = 0
+    /// Those that get an event when the receiver reads again.
+    var heldItems = 0
     /// What the sender's TCP knows. A chunk counts as one segment.
     var transport = TransportState()
     var lastAcknowledgement: UInt64 = 0
