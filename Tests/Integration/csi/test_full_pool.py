@@ -56,9 +56,11 @@ def test_pod_stops_and_starts_within_the_reserve(node, kind):
 @pytest.mark.parametrize("kind", ["ext4", "xfs"])
 def test_device_is_aborted_beyond_the_reserve(node, kind):
     volume = Volume(node, "a", kind, 2048 * MIB).set_up()
+    # The data enters the cache first, and stays there. Once ext4's journal waits, even a buffered write can block.
+    node.sh("echo 0 >/proc/sys/vm/dirty_writeback_centisecs")
+    node.sh(f"dd if=/dev/zero of={volume.path}/large bs=1M count=48")
     pid = fill(node, volume)
-    node.sh(f"cd {volume.path}; setsid dd if=/dev/zero of=large bs=1M count=48 conv=fsync >/dev/null 2>&1 &")
-    wait_until("the cache has much more", lambda: int(node.sh(f"stat -c %s {volume.path}/large")) > 40 * MIB)
+    node.sh(f"cd {volume.path}; setsid dd if=/dev/null of=large conv=notrunc,fsync >/dev/null 2>&1 &")
     node.sh(f"kill -9 -{pid}")
     volume.tear_down()
     assert "I/O error" in node.kernel_log()
