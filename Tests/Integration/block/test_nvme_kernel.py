@@ -308,14 +308,17 @@ def test_round_robin_settles_on_one_path(site, guest):
     guest.assert_clean_log(PATH_FAILURE)
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("machine", ["6.12"], indirect=True)
-def test_load_continues_while_the_tls_key_is_replaced(site, guest):
+def test_load_continues_while_the_tls_key_is_replaced(site, guest, check_times):
+    # On a busy machine, encryption can occupy the emulated processors for seconds.
+    delays = () if check_times else ("long keepalive RTT",)
     guest.sh("tlshd -s >/dev/console 2>&1 &")
     site.nacre("nvme", "key", "create", HOST)
     disk = connect(site, guest, site.create())
     line = connect_lines(site.nacre("nvme", "setup", HOST))[0]
     guest.sh(f"mkfs.ext4 -q {disk}; mount -t ext4 {disk} /mnt; {FIO} --bsrange=4k-1m; umount /mnt")
-    guest.assert_clean_log()
+    guest.assert_clean_log(*delays)
 
     def keys_in_use():
         return set(guest.sh("cat /sys/class/nvme/*/tls_key").split())
@@ -328,7 +331,7 @@ def test_load_continues_while_the_tls_key_is_replaced(site, guest):
         site.nacre("nvme", "key", "retire", HOST)
         wait_until("no path has the old key", lambda: old not in keys_in_use())
         guest.wait_for_paths(3)
-    guest.assert_clean_log(PATH_FAILURE)
+    guest.assert_clean_log(PATH_FAILURE, *delays)
 
     # During a boot, nvme-cli's udev rule imports the keys.
     guest.disconnect()
