@@ -147,7 +147,9 @@ final class ErasureBackend<Host: PGHost>: PGComponent<Host>, UsesScheduler, Uses
             if old != nil, new == nil || old?.base != new?.base || operations.contains(where: { $0.replaces(object) }) {
                 parts.folds.cancelFold(of: object)
             }
-            if old?.base != new?.base, scrubber.damage.objects[object]?.isOfShards == true {
+            if old?.base != new?.base,
+                scrubber.damage.objects[object]?.isOfShards == true || new?.base.map(parts.bases.isSuspect) == true
+            {
                 parts.scanner.recheckShards(of: object)
             }
             // The object has just got a layout, so its holes may be reused as overlay slots. Restart the reads that use

@@ -104,6 +104,28 @@ import Wire
         #expect(script.inconsistent.isEmpty)
     }
 
+    /// The second of the two begins at each step of the first.
+    @Test(arguments: [true, false]) func repairReachesChunksThatANewBaseInheritsMeanwhile(isWriteFirst: Bool) {
+        for steps in 0..<60 {
+            let script = Script.erasureCoded(with: "abcdefgh")
+            script.host(1).store.badRanges[script.storedShard(at: 1)] = 0..<4096
+            func begin(write: Bool) {
+                _ = write ? script.beginStoring("wxyz", at: 4) : script.send(script.request([.administer(.repair)]))
+            }
+            begin(write: isWriteFirst)
+            var left = steps
+            script.drain {
+                left -= 1
+                return left < 0
+            }
+            begin(write: !isWriteFirst)
+            script.drain()
+            #expect(script.host(1).store.badRanges[script.storedShard(at: 1)] == nil, "after \(steps) steps")
+            #expect(script.inconsistent.isEmpty && script.letters() == "abcdwxyz", "after \(steps) steps")
+            script.expectShardsInPlace()
+        }
+    }
+
     @Test func deepScrubReadsAShortShardFromTheDisk() {
         let script = Script.erasureCoded(with: "abcd")
         script.host(1).store.badRanges[script.storedShard(at: 1)] = 0..<4096

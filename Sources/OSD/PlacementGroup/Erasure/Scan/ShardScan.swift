@@ -32,6 +32,10 @@ struct ShardScan {
         /// Whether shard holders verify their data, and whether a bad shard is replaced.
         var readsData = false
         var replacesBadShards = true
+        /// True for the bases that were not complete when the job was queued. They may inherit chunks of its base.
+        var isNew: (BaseID) -> Bool = { _ in false }
+        /// True if the data was to be verified, and a shard was bad or gone.
+        var mayHaveDamage = false
         /// Shards that the wrong OSDs have.
         var misplaced: [(osd: OSDID, shard: ShardID)] = []
         /// Shards of unreferenced bases. An OSD that was down can use such a shard as the starting point of a rebuild.

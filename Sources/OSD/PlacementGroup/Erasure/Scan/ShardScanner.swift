@@ -73,7 +73,7 @@ final class ShardScanner<Host: PGHost>: ErasurePart<Host>, UsesCounter, UsesPeer
         let (locations, after, limit) = (
             parts.client.possibleHolders, scan.pass?.cursor, min(host.tuning.scan, PGLimits.scan)
         )
-        // New bases need no check, because a layout refers to a base only after the shard holders have stored it.
+        // New bases lack no shards, because a layout refers to a base only after the shard holders have stored it.
         let isNew = parts.bases.newBaseFilter()
         if parts.bases.hasIncompleteBases { scan.markIncomplete() }
         parts.client.send(locations.map { ($0, .list(after: after, limit: Int(limit))) }) { [unowned self] replies in
@@ -97,7 +97,8 @@ final class ShardScanner<Host: PGHost>: ErasurePart<Host>, UsesCounter, UsesPeer
     }
 
     private func compareShardsWithLayouts(
-        _ versions: [ObjectID], _ listed: [(osd: OSDID, shard: ShardID)], in window: Window, isNew: (BaseID) -> Bool
+        _ versions: [ObjectID], _ listed: [(osd: OSDID, shard: ShardID)], in window: Window,
+        isNew: @escaping (BaseID) -> Bool
     ) {
         // The local layouts of missing objects are out of date, so their shards need a later pass.
         if missing.keys.contains(where: window.contains) { scan.markIncomplete() }
@@ -113,8 +114,10 @@ final class ShardScanner<Host: PGHost>: ErasurePart<Host>, UsesCounter, UsesPeer
         parts.bases.dropPartial(listed.filter { scan.running[BaseKey(of: $0.shard)] == nil })
         let whole = listed.filter { !$0.shard.isPartial && !isNew($0.shard.base) }
         let byBase = Dictionary(grouping: whole) { BaseKey(of: $0.shard) }
-        var jobs = named.filter { !isNew($0.number) }.sorted().compactMap { base in
-            makeJobIfNeeded(for: base, found: byBase[base] ?? [], responders: window.responders)
+        var jobs = named.sorted().compactMap { base in
+            let job = ShardScan.Job(
+                head: base.head, base: base.number, isNew: isNew, isPartOfPass: true, responders: window.responders)
+            return isNew(base.number) ? dataCheck(job) : makeJobIfNeeded(job, found: byBase[base] ?? [])
         }
         var orphans = Dictionary(grouping: whole.filter { !named.contains(BaseKey(of: $0.shard)) }, by: \.shard.object)
         // Offer an object's outdated shards as rebuild sources for its oldest incomplete base. That base is the most
@@ -129,10 +132,8 @@ final class ShardScanner<Host: PGHost>: ErasurePart<Host>, UsesCounter, UsesPeer
     }
 
     /// The job that checks or rebuilds the base; nil if it needs none.
-    private func makeJobIfNeeded(for base: BaseKey, found: [(osd: OSDID, shard: ShardID)], responders: Set<OSDID>)
-        -> ShardScan.Job?
-    {
-        var job = ShardScan.Job(head: base.head, base: base.number, isPartOfPass: true, responders: responders)
+    private func makeJobIfNeeded(_ job: ShardScan.Job, found: [(osd: OSDID, shard: ShardID)]) -> ShardScan.Job? {
+        var job = job
         let found = found.filter { $0.shard.position < shardHolders.count }
         job.misplaced = found.filter { shardHolders[$0.shard.position] != $0.osd }
         let inPlace = Set(found.filter { shardHolders[$0.shard.position] == $0.osd }.map(\.shard.position))
@@ -141,15 +142,21 @@ final class ShardScanner<Host: PGHost>: ErasurePart<Host>, UsesCounter, UsesPeer
             if available.contains(position) { job.backlog.misplaced += 1 } else { job.backlog.missing += 1 }
         }
         job.isUnavailable = available.count < parts.scheme.dataShards
-        if let scrub = scan.pass?.scrub, scrub.kind.isDeep, !scrub.isScheduled || !scan.verified.contains(base) {
-            job.readsData = true
-            job.replacesBadShards = scrub.kind == .repair || scrub.isScheduled && host.repairsAutomatically
-            return job
-        }
+        if let check = dataCheck(job) { return check }
         guard !job.isUnavailable, job.backlog.missing + job.backlog.misplaced == 0 else { return job }
-        scan.forgetUnfound(base)
+        scan.forgetUnfound(job.key)
         parts.bases.dropMisplaced(job.misplaced, inPlace: inPlace)
         return nil
+    }
+
+    /// The job as a part of a deep scrub; nil if no scrub has yet to read its base.
+    private func dataCheck(_ job: ShardScan.Job) -> ShardScan.Job? {
+        guard let scrub = scan.pass?.scrub, scrub.kind.isDeep, !scrub.isScheduled || !scan.verified.contains(job.key)
+        else { return nil }
+        var job = job
+        job.readsData = true
+        job.replacesBadShards = scrub.kind == .repair || scrub.isScheduled && host.repairsAutomatically
+        return job
     }
 
     /// During a manual scrub, folds these versions one after another. Otherwise only registers them as fold candidates.
@@ -195,11 +202,24 @@ final class ShardScanner<Host: PGHost>: ErasurePart<Host>, UsesCounter, UsesPeer
 
     /// Queues an urgent repair of the base, because one of its shards is missing or unreadable.
     func repairShards(of base: BaseID, _ head: ObjectID, readsData: Bool) {
-        scan.addUrgentJob(ShardScan.Job(head: head, base: base, readsData: readsData))
+        queueRepair(of: base, head, readsData: readsData)
         // The OSD may lack the older bases too. Rebuild those first, so that newer shards can share their chunks.
         let older = readsData ? [] : referencedBases(of: head).filter { $0 < base }
-        for base in older.reversed() { scan.addUrgentJob(ShardScan.Job(head: head, base: base)) }
+        for base in older.reversed() { queueRepair(of: base, head, readsData: false) }
         continueShardJobs()
+    }
+
+    private func queueRepair(of base: BaseID, _ head: ObjectID, readsData: Bool) {
+        let isNew = parts.bases.newBaseFilter()
+        scan.addUrgentJob(ShardScan.Job(head: head, base: base, readsData: readsData, isNew: isNew))
+    }
+
+    /// Checks the bases that may have inherited chunks from the job's base before it was verified or repaired.
+    private func checkSuccessors(of job: ShardScan.Job) {
+        parts.bases.markPendingAsSuspect(of: job.head)
+        for base in referencedBases(of: job.head).reversed() where base > job.base && job.isNew(base) {
+            queueRepair(of: base, job.head, readsData: true)
+        }
     }
 
     /// The bases that the object's local head and clones refer to, oldest first. While the head is missing, its list of
@@ -263,6 +283,7 @@ final class ShardScanner<Host: PGHost>: ErasurePart<Host>, UsesCounter, UsesPeer
                     if isShardHolder { bad.append(shard.position) }
                 }
             }
+            job.mayHaveDamage = job.readsData && inPlace.count < own.count
             if job.readsData || !bad.isEmpty { recordBadShards(at: bad, of: job) }
             let positions = absent + (job.replacesBadShards ? bad : [])
             let isAvailable = locations.count { $0 != .none } >= parts.scheme.dataShards
@@ -329,6 +350,7 @@ final class ShardScanner<Host: PGHost>: ErasurePart<Host>, UsesCounter, UsesPeer
         scan.end(job)
         host.endRecovery()
         parts.bases.dropOrphans(job.outdated) {}
+        if job.mayHaveDamage { checkSuccessors(of: job) }
         let versions = store.listedVersions(of: job.head).filter { store.layoutSummary(of: $0)?.base == job.base }
         // Only a pass knows which shards the former shard holders have.
         if job.isPartOfPass { scan.forgetUnfound(job.key) }

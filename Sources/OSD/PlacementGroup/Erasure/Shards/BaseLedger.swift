@@ -25,23 +25,29 @@ struct BaseLedger {
 
     /// The newest number in use.
     private(set) var last = BaseID.none
-    /// New bases that no layout refers to yet. They are being stored, or wait for their write.
-    private(set) var pending: Set<BaseID> = []
+    /// New bases that no layout refers to yet, with their objects. They are being stored, or wait for their write.
+    private(set) var pending: [BaseID: ObjectID] = [:]
     /// The pending bases that some shard holder did not get.
     private(set) var incomplete: Set<BaseID> = []
+    /// The pending bases that may have inherited damaged chunks.
+    private(set) var suspect: Set<BaseID> = []
     /// The pending base of each object that a direct write has locked.
     private var directWrites: [ObjectID: BaseID] = [:]
     private(set) var released: [BaseKey: Release] = [:]
 
     /// The number for a new base; nil if the epoch has none left.
-    mutating func allocateID(in epoch: Epoch) -> BaseID? {
+    mutating func allocateID(for head: ObjectID, in epoch: Epoch) -> BaseID? {
         guard let base = last.next(in: epoch) else { return nil }
         last = base
-        pending.insert(base)
+        pending[base] = head.head
         return base
     }
 
     mutating func markIncomplete(_ base: BaseID) { incomplete.insert(base) }
+
+    mutating func markPendingAsSuspect(of head: ObjectID) {
+        suspect.formUnion(pending.filter { $0.value == head }.keys)
+    }
 
     /// Records that the base was stored for the write that holds the object lock.
     mutating func retainForWrite(of head: ObjectID, naming base: BaseID) { directWrites[head] = base }
@@ -53,8 +59,7 @@ struct BaseLedger {
 
     /// Marks the base as possibly unreferenced. Either a write has replaced it, or it is new and its write has ended.
     mutating func markReleased(_ base: BaseID, of head: ObjectID, at version: Version) {
-        pending.remove(base)
-        incomplete.remove(base)
+        endPending(base)
         let key = BaseKey(base, of: head)
         released[key] = Release(version: version, isLoading: released[key]?.isLoading ?? false)
     }
@@ -67,13 +72,18 @@ struct BaseLedger {
     mutating func setLoading(_ isLoading: Bool, for base: BaseKey) { released[base]?.isLoading = isLoading }
 
     mutating func forget(_ base: BaseKey) {
-        pending.remove(base.number)
-        incomplete.remove(base.number)
+        endPending(base.number)
         released[base] = nil
     }
 
+    private mutating func endPending(_ base: BaseID) {
+        pending[base] = nil
+        incomplete.remove(base)
+        suspect.remove(base)
+    }
+
     /// True if the base is being stored, or was released and not dropped yet.
-    func isInUse(_ base: BaseKey) -> Bool { pending.contains(base.number) || released[base] != nil }
+    func isInUse(_ base: BaseKey) -> Bool { pending[base.number] != nil || released[base] != nil }
 
     /// Forgets all tracked bases. The next shard scan drops any that are unreferenced.
     mutating func forgetAll() { self = BaseLedger(last: last) }

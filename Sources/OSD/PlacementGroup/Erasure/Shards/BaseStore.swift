@@ -38,7 +38,7 @@ final class BaseStore<Host: PGHost>: ErasurePart<Host>, UsesReader, UsesReplicat
             $0 != .none && (plan.source != nil || !recovery.lacksSpace(for: head, on: $0))
         }
         let isPossible = recipients.count > parts.scheme.dataShards
-        guard isPossible, let base = bases.allocateID(in: host.epoch) else {
+        guard isPossible, let base = bases.allocateID(for: head, in: host.epoch) else {
             // This epoch's base IDs are used up. Requesting `up_thru` makes the monitors begin a new epoch.
             if isPossible { host.requestUpThru(host.epoch) }
             completion(nil)
@@ -127,8 +127,13 @@ final class BaseStore<Host: PGHost>: ErasurePart<Host>, UsesReader, UsesReplicat
         let (pending, newest) = (
             bases.pending, max(bases.last, BaseID(rawValue: UInt64(interval.rawValue) << 32 - 1))
         )
-        return { $0 > newest || pending.contains($0) }
+        return { $0 > newest || pending[$0] != nil }
     }
+
+    /// The bases that are being stored for the object need a check, once a layout refers to them.
+    func markPendingAsSuspect(of head: ObjectID) { bases.markPendingAsSuspect(of: head) }
+
+    func isSuspect(_ base: BaseID) -> Bool { bases.suspect.contains(base) }
 
     /// Forgets all pending and released bases. The next shard scan drops any that are unreferenced.
     func forgetTrackedBases() { bases.forgetAll() }
