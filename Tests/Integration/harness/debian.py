@@ -326,12 +326,13 @@ class BareMachine(Machine):
     """A machine without systemd and udev, which take most of the time under emulation."""
 
     init = "/usr/local/sbin/bare-init"
+    data = "/root/data"
 
     def _wait_for_services(self):
         """There are none."""
 
     def up(self, *options):
         """Starts `nacre up`, and waits until it is ready."""
-        command = f"nacre up --data /root/data --journal-size 64M --busy-poll 0 {shlex.join(options)}"
+        command = f"nacre up --data {self.data} --journal-size 64M --busy-poll 0 {shlex.join(options)}"
         wait = "tail --pid=$! -n +1 -f /run/up.log | grep -qx ready || { cat /run/up.log; exit 1; }"
         self.sh(f": >/run/up.log; {command} >/run/up.log 2>&1 & {wait}")
