@@ -164,7 +164,7 @@ def export(a):
 def import_file(a):
     name = new_name(a)
     path, file = a.files.source(*a.pick(("raw", "(new file)"), ("history", "rbd export")))
-    succeeds = bool(file) and not is_of(file, "cut history") and not find(a, name)
+    succeeds = bool(file and file.data) and not is_of(file, "cut history") and not find(a, name)
     if a.run(QUIET, *some_layout(a), path, f"{POOL}/{name}", succeeds=succeeds, is_repeatable=True):
         snapshots, head = file.meaning if file.kind == "history" else ([], file.data)
         image = add_image(a, name, b"")
