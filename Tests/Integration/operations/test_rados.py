@@ -66,6 +66,21 @@ def test_append_offset_and_truncate_change_an_object(rados, pool):
     assert (stat["name"], stat["size"]) == ("text", 5)
 
 
+@pytest.mark.parametrize("size", [0, 100, 4 << 20, 5_000_000])
+def test_copy_replaces_all_that_the_destination_had(rados, size):
+    data = random_bytes(size)
+    for name, content in ("source", data), ("copy", b"x" * 1000):
+        with_input(rados, content)("put", name, "-")
+        for command in "setxattr", "setomapval":
+            rados(command, name, f"of-{name}", "value")
+        rados("setxattr", name, "both", name)
+    rados("cp", "source", "copy")
+    assert_same(rados("get", "copy", "-", text=False), data)
+    assert rados.lines("listxattr", "copy") == ["both", "of-source"]
+    assert rados.lines("getxattr", "copy", "both") == ["source"]
+    assert rados.lines("listomapkeys", "copy") == ["of-source"]
+
+
 def test_objects_are_listed_until_they_are_removed(rados):
     names = ["-", "big", "empty", "text"]
     for name in names:

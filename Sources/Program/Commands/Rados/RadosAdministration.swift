@@ -51,17 +51,7 @@ struct RadosAdministration: Sendable {
 
     /// All entries of an object's omap, in order.
     func readOmapEntries(_ doing: String, _ object: String) async throws(CommandError) -> [KeyValue] {
-        try await run(doing, object) { pool, name in
-            var all: [KeyValue] = []
-            while true {
-                let step = ObjectOperation.listOmap(after: all.last?.key ?? .empty, prefix: .empty, limit: 512)
-                var reader = ByteReader(try await pool.perform([step], on: name).first ?? .empty)
-                all += try reader.readArray(atMost: Int(OperationLimits.listing)) { r throws(WireError) in
-                    try KeyValue(from: &r)
-                }
-                guard try reader.readBool() else { return all }
-            }
-        }
+        try await run(doing, object) { pool, name in try await pool.allOmapEntries(of: name) }
     }
 
     /// Shows JSON with the fields in the same order as Ceph's `rados`.

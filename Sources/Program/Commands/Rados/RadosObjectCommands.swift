@@ -150,24 +150,14 @@ extension RadosCommand {
                 guard let to = ObjectName(Array(name.utf8)) else {
                     throw RADOSError(errno: ENAMETOOLONG, "the name of the copy is too long")
                 }
-                let attributes = try RadosAdministration.decode(
-                    try await pool.perform([.getAttributes], on: from).first, OperationLimits.attributes
-                ) { r throws(WireError) in try Attribute(from: &r) }
-                var offset: UInt64 = 0
-                while true {
-                    let data =
-                        try await pool.perform(
-                            [.read(offset: offset, length: UInt32(RadosAdministration.part))], on: from
-                        ).first ?? .empty
-                    let step: ObjectOperation =
-                        offset == 0 ? .writeFull(data: data) : .write(offset: offset, data: data)
-                    if offset == 0 || !data.isEmpty { try await location.perform([step], on: to) }
-                    offset += UInt64(data.count)
-                    if data.count < RadosAdministration.part { break }
+                let attributes = try await pool.allAttributes(of: from)
+                try await pool.readParts(of: from) { offset, data in
+                    if offset == 0 {
+                        try await location.replace(to, with: data, attributes: attributes)
+                    } else {
+                        try await location.perform([.write(offset: offset, data: data)], on: to)
+                    }
                 }
-                var steps: [ObjectOperation] = [.clearOmap]
-                steps += attributes.map { .setAttribute(name: $0.name, value: $0.value) }
-                try await location.perform(steps, on: to)
                 for part in RadosAdministration.batches(entries) {
                     try await location.perform([.setOmap(entries: part)], on: to)
                 }

@@ -16,9 +16,7 @@ extension RadosCommand {
 
         func run(in rados: RadosAdministration) async throws {
             let attributes = try await rados.run("getting xattr set", object) { pool, name in
-                try RadosAdministration.decode(
-                    try await pool.perform([.getAttributes], on: name).first, OperationLimits.attributes
-                ) { r throws(WireError) in try Attribute(from: &r) }
+                try await pool.allAttributes(of: name)
             }
             rados.output.show(attributes.map(\.name)) { $0.map { "\($0)\n" }.joined() }
         }

@@ -129,18 +129,11 @@ extension RadosAdministration {
                 let listing = try await pool.list(from: position, prefix: .empty)
                 for name in listing.names {
                     // An object that was removed in the meantime is skipped.
-                    guard let attributes = try await attributes(of: name, in: pool) else { continue }
+                    guard let attributes = try await pool.attributesIfPresent(of: name) else { continue }
                     count += 1
                     try write(.object(name, attributes))
-                    var offset: UInt64 = 0
-                    while true {
-                        let step = ObjectOperation.read(offset: offset, length: UInt32(Self.part))
-                        let data = try await pool.perform([step], on: name).first ?? .empty
-                        if !data.isEmpty { try write(.data(data)) }
-                        offset += UInt64(data.count)
-                        if data.count < Self.part { break }
-                    }
-                    for entries in Self.batches(try await readAllOmapEntries(of: name, in: pool)) {
+                    try await pool.readParts(of: name) { _, data in if !data.isEmpty { try write(.data(data)) } }
+                    for entries in Self.batches(try await pool.allOmapEntries(of: name)) {
                         try write(.entries(entries))
                     }
                 }
@@ -168,7 +161,7 @@ extension RadosAdministration {
             var found: [Plan.Item] = []
             while let part = try Self.readPart(input, file) {
                 if case .end = part { break }
-                guard case .object(let name, _) = part, try await attributes(of: name, in: pool) != nil else {
+                guard case .object(let name, _) = part, try await pool.attributesIfPresent(of: name) != nil else {
                     continue
                 }
                 found.append(Plan.Item("object", id: "\(name)", name: Name("\(name)")))
@@ -192,14 +185,7 @@ extension RadosAdministration {
                 switch part {
                 case .object(let name, let attributes):
                     current = (name, 0)
-                    for old in try await self.attributes(of: name, in: pool) ?? [] {
-                        try await pool.perform([.removeAttribute(name: old.name)], on: name)
-                    }
-                    try await pool.perform([.writeFull(data: .empty), .clearOmap], on: name)
-                    for attribute in attributes {
-                        try await pool.perform(
-                            [.setAttribute(name: attribute.name, value: attribute.value)], on: name)
-                    }
+                    try await pool.replace(name, with: .empty, attributes: attributes)
                 case .data(let data):
                     guard let location = current else { throw WireError("data belongs to no object") }
                     try await pool.perform([.write(offset: location.offset, data: data)], on: location.name)
@@ -272,29 +258,6 @@ extension RadosAdministration {
             throw WireError("\(file) ends too early: it was not exported to its end")
         }
         return try Part(decoding: bytes)
-    }
-
-    private func attributes(of name: ObjectName, in pool: RADOSPool) async throws -> [Attribute]? {
-        do {
-            return try Self.decode(try await pool.perform([.getAttributes], on: name).first, OperationLimits.attributes)
-            {
-                r throws(WireError) in try Attribute(from: &r)
-            }
-        } catch let error as RADOSError where error.errno == ENOENT {
-            return nil
-        }
-    }
-
-    private func readAllOmapEntries(of name: ObjectName, in pool: RADOSPool) async throws -> [KeyValue] {
-        var all: [KeyValue] = []
-        while true {
-            let step = ObjectOperation.listOmap(after: all.last?.key ?? .empty, prefix: .empty, limit: 512)
-            var reader = ByteReader(try await pool.perform([step], on: name).first ?? .empty)
-            all += try reader.readArray(atMost: Int(OperationLimits.listing)) { r throws(WireError) in
-                try KeyValue(from: &r)
-            }
-            guard try reader.readBool() else { return all }
-        }
     }
 
     /// Splits entries into as many parts as needed to fit into requests.
