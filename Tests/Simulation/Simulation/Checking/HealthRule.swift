@@ -1,3 +1,4 @@
+import Messenger
 import Reports
 
 /// Checks in every run that health is not OK while requests of a gateway wait or fail. The native clients are the
@@ -7,6 +8,9 @@ final class HealthRule {
     private static let waitLimits: (reporting: UInt64, silent: UInt64) = (40_000_000, 90_000_000)
     /// The time in which a failed write must appear.
     private static let failureLimit: UInt64 = 15_000_000
+    /// The time in which a client that was cut off must reconnect and report. Until then, the monitors know only of
+    /// registered gateways.
+    private static let reconnectLimit: UInt64 = 15_000_000
     private static let period: UInt64 = 1_000_000
 
     private unowned let cluster: SimulatedCluster
@@ -14,6 +18,8 @@ final class HealthRule {
     private var query: (number: UInt64, time: UInt64)?
     /// The first failed write of each client for which health has not warned yet.
     private var failures: [(client: SimulatedClient, time: UInt64)] = []
+    /// When each client was last seen without a way to the monitors.
+    private var lastCutOff: [Entity: UInt64] = [:]
     /// The check stops at the first violation.
     private(set) var violations: [String] = []
 
@@ -34,13 +40,18 @@ final class HealthRule {
     }
 
     private func check() {
+        for client in cluster.gateways where !cluster.reachesMonitors(client) {
+            lastCutOff[client.identity.entity] = cluster.events.now
+        }
         // Only the gateway knows of a failure, so ignore gateways that cannot reach the monitors.
         failures.removeAll { !$0.client.isAlive || !cluster.reachesMonitors($0.client) }
         if let query {
             guard let reply = cluster.administrator.takeReply(query.number) else { return failures = [] }
             self.query = nil
             guard (try? HealthReport(json: reply.output))?.isSilent == true else { return failures = [] }
-            if let reason = overdue(at: query.time) { violations.append("health is OK, although \(reason)") }
+            if let reason = overdue(at: query.time) {
+                violations.append("health is OK, although \(reason), when asked at \(query.time / 1000) ms")
+            }
         }
         if violations.isEmpty, !failures.isEmpty || overdue(at: cluster.events.now) != nil {
             query = (cluster.administrator.command("health"), cluster.events.now)
@@ -52,12 +63,17 @@ final class HealthRule {
         if let failure = failures.first(where: { $0.time + Self.failureLimit < time }) {
             return "a write of \(failure.client.identity.entity) has failed"
         }
-        for client in cluster.gateways {
+        for client in cluster.gateways where client.isRegistered || !isReconnecting(client, at: time) {
             let limit = cluster.reachesMonitors(client) ? Self.waitLimits.reporting : Self.waitLimits.silent
             guard let start = client.oldestRequestTime, start + limit < time else { continue }
             return "a request of \(client.identity.entity) has waited for \((time - start) / 1_000_000) s"
         }
         return nil
+    }
+
+    private func isReconnecting(_ client: SimulatedClient, at time: UInt64) -> Bool {
+        guard cluster.reachesMonitors(client), let last = lastCutOff[client.identity.entity] else { return false }
+        return time < last + Self.reconnectLimit
     }
 }
 
