@@ -69,3 +69,14 @@ def test_each_command_that_the_simulation_leaves_out_is_drawn_or_has_a_reason(wo
     assert below(NOT_SIMULATED) - drawn == below(NOT_DRAWN)
     assert drawn <= commands
     assert [group for group in NOT_SIMULATED | NOT_DRAWN if not below([group])] == []
+
+
+def test_each_required_argument_of_a_described_command_has_values(workspace):
+    required = {
+        (name, described.argument_name(argument))
+        for name, command in described.described_commands(workspace).items()
+        for argument in command["arguments"]
+        if not argument["isOptional"]
+    }
+    assert required
+    assert {each for each in required - set(described.SPECIAL_VALUES) if each[1] not in described.VALUES} == set()

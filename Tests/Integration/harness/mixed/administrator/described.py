@@ -19,11 +19,12 @@ VALUES = {
     **dict.fromkeys(("fs", "vol-name"), FILE_SYSTEMS),
     **dict.fromkeys(("subvolume", "clone"), ("v", "v", "w")),
     **dict.fromkeys(("group", "--group-name", "--target-group-name"), ("g", "g", "h")),
-    **dict.fromkeys(("name", "login", "id"), USERS),
+    **dict.fromkeys(("name", "login", "id", "token"), USERS),
     **dict.fromkeys(("size", "--size", "--max-size"), (1 << 20, 1 << 30)),
     **dict.fromkeys(("rank", "pin-setting", "number", "--max-objects"), (0, 1)),
     **dict.fromkeys(("access-key", "--access-key"), ("KEY1KEY1KEY1KEY1KEY1", "KEY2KEY2KEY2KEY2KEY2")),
     "--secret-key": ("secret" * 6,),
+    "--expires": ("1h", "90d"),
     "snapshot": ("s", "s", "t"),
     "key": ("k", "l"),
     "value": (1, 60),
@@ -49,11 +50,21 @@ def leaves(workspace):
     return {name: each for name, each in commands.items() if not each.get("subcommands") and "help" not in name.split()}
 
 
+def described_commands(workspace):
+    """The commands whose steps are made from their descriptions."""
+    commands = leaves(workspace).items()
+    in_groups = {name: each for name, each in commands if any(is_below(name, group) for group in GROUPS)}
+    return {name: each for name, each in in_groups.items() if name not in own_steps.steps}
+
+
+def argument_name(argument):
+    return argument["valueName"] if argument["kind"] == "positional" else f"--{argument['preferredName']['name']}"
+
+
 def draw_arguments(a, command):
     words = []
     for argument in command["arguments"]:
-        is_positional = argument["kind"] == "positional"
-        name = argument["valueName"] if is_positional else f"--{argument['preferredName']['name']}"
+        name, is_positional = argument_name(argument), argument["kind"] == "positional"
         if argument["kind"] == "flag":
             words += [name] * (name not in UNUSED_FLAGS and argument["shouldDisplay"] and a.chance(0.3))
         elif not argument["isOptional"] or (name in VALUES and a.chance(0.7 if is_positional else 0.15)):
@@ -64,15 +75,14 @@ def draw_arguments(a, command):
 
 def make_deck(workspace):
     deck = Deck(own_steps)
-    for name, command in leaves(workspace).items():
-        if any(is_below(name, group) for group in GROUPS) and name not in deck.steps:
+    for name, command in described_commands(workspace).items():
 
-            @deck.add(name, weight=3 if name.split()[-1] in CREATING else 1)
-            def step(a, command=command):
-                arguments = draw_arguments(a, command)
-                if a.chance(0.15):
-                    a.interrupt(*arguments)
-                a.run(*arguments)
+        @deck.add(name, weight=3 if name.split()[-1] in CREATING else 1)
+        def step(a, command=command):
+            arguments = draw_arguments(a, command)
+            if a.chance(0.15):
+                a.interrupt(*arguments)
+            a.run(*arguments)
 
     return deck
 
