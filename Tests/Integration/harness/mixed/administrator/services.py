@@ -95,6 +95,12 @@ def map_image(a):
 def unmap_image(a):
     mapped = a.mapped[a.system]
     name = a.mostly(sorted(mapped), IMAGES)
+
+    def knows_names():
+        return all(row["state"] != "unknown" for row in a.nacre.json("rbd", "device", "list", *KIND))
+
+    # The command waits only 3 s for the names, and PGs may still be peering.
+    wait_until("the gateway can look up its images", knows_names)
     if a.run(*KIND, name, succeeds=name in mapped, is_repeatable=True):
         mapped.remove(name)
 
