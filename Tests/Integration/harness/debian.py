@@ -13,6 +13,7 @@ from pathlib import Path
 from .commands import Command
 from .downloads import prepare
 from .guest import KERNEL_PARAMETERS
+from .health import wait_for_health_ok
 from .loop_devices import unmount_at_exit
 from .osd_disks import new_disk
 from .processes import wait_until
@@ -141,12 +142,8 @@ class System:
         (osd,) = (osd for osd, disk in self.disks().items() if disk["host"] == self.name)
         return osd
 
-    def is_healthy(self):
-        states = [state["state_name"] for state in self.nacre.json("status")["pgmap"]["pgs_by_state"]]
-        return states == ["active+clean"] and self.nacre("health") == "HEALTH_OK\n"
-
     def wait_until_healthy(self):
-        wait_until("the cluster is healthy", self.is_healthy, MACHINE_TIMEOUT)
+        wait_for_health_ok(self.nacre, MACHINE_TIMEOUT)
 
 
 class Container(System):
