@@ -25,6 +25,8 @@ class Backup:
     image: Image
     data: bytes
     id: str
+    # Its target has been removed. If the place returns under another name, the image's later backups get another id.
+    is_detached: bool = False
 
 
 class Backups(list):
@@ -90,7 +92,8 @@ def outcome(fitting, is_possible=True):
 def create(a):
     (target, place), (spec, view), name = some_target(a), images.some_view(a), a.pick(*NAMES)
     namesakes = [each for each in a.backups if (each.place, each.name) == (place, name)]
-    succeeds = bool(place and view) and not any(each.image is view.image for each in namesakes)
+    namesakes = [each for each in namesakes if view and each.image is view.image]
+    succeeds = bool(place and view) and all(each.is_detached for each in namesakes) and (None if namesakes else True)
     options = ("--to", target, "--as", name, *["--full"] * a.chance(0.2))
     if a.run(QUIET, spec, *options, succeeds=succeeds, is_repeatable=True):
         (new,) = a.backups.listed(place) - a.backups.expected(place)
@@ -174,6 +177,8 @@ def remove_target(a):
     target, place = some_target(a)
     if a.run(target, "--yes-i-really-mean-it", succeeds=None if place else False):
         del a.backups.targets[target]
+        for each in a.backups:
+            each.is_detached |= each.place == place
 
 
 @deck.add("backup target ls")
