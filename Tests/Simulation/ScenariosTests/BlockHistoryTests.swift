@@ -43,6 +43,13 @@ import Testing
         #expect(mayRead(1) == (stream == nil) && mayRead(2))
     }
 
+    @Test(arguments: [0, 1]) func streamMayRepeatItsWritesUntilOneIsAcknowledged(acknowledged: Int) {
+        let writes = [begin(1, stream: 7), begin(2, stream: 7)]
+        #expect(mayRead(2) && mayRead(1) && mayRead(2) && !mayRead(0))
+        writes[acknowledged].acknowledge(at: moments.next())
+        #expect(mayRead(1) == (acknowledged == 0) && mayRead(2))
+    }
+
     @Test func longReadMayReturnWhatWasCurrentAtItsStart() {
         write(1)
         write(2)

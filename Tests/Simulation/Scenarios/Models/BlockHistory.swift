@@ -27,6 +27,12 @@ package final class Change {
 
     /// It may or may not have taken effect.
     package func abandon(at moment: Int) { closed = min(closed, max(moment, began)) }
+
+    /// Whether this change, once it has taken effect, rules out another of its stream. While both are in flight, a gateway
+    /// may repeat the earlier one, and then this one.
+    fileprivate func supersedes(_ other: Change, at moment: Int) -> Bool {
+        stream != nil && stream == other.stream && other.began < began && min(closed, other.closed) < moment
+    }
 }
 
 /// What each block of a disk may contain. A block's content is a stamp, which is 0 for zeros.
@@ -87,9 +93,8 @@ package final class BlockHistory {
     private static func visible(_ entries: [Entry], since moment: Int) -> [Entry] {
         guard let newest = entries.last(where: { $0.certainSince < moment })?.change else { return entries }
         return entries.filter { entry in
-            let isEarlierInStream =
-                newest.stream != nil && entry.change.stream == newest.stream && entry.change.began < newest.began
-            return !entry.change.isRefused && entry.change.closed >= newest.began && !isEarlierInStream
+            !entry.change.isRefused && entry.change.closed >= newest.began
+                && !entries.contains { $0.certainSince < moment && $0.change.supersedes(entry.change, at: moment) }
         }
     }
 
