@@ -87,8 +87,8 @@ struct DaemonDiagnosis {
             since: reports.compactMap(\.wait?.seconds).max().map { view.wallSeconds - min(view.wallSeconds, $0) },
             checks: findings.explainRest(["CLIENT_REQUESTS_WAIT", "CLIENT_REQUESTS_FAIL", "SLOW_OPS", "JOB_FAILING"]))
         problem.name(Array(images))
-        // A host with a wrong MTU looks down, but its clients still report. They name the healthy OSD that they wait for.
-        let hosts = parts.downHosts.map(\.name)
+        // The OSDs of a host with a wrong MTU are down, but its clients still report. They name a healthy OSD.
+        let hosts = parts.unreachableHosts
         let waits = reports.compactMap(\.wait).filter { $0.seconds >= ClusterView.slowRequestSeconds }
         if !hosts.isEmpty, waits.contains(where: { view.reportedCause(of: $0) == nil }) {
             let suspects = "\(Wording.named("host", hosts)) \(hosts.count == 1 ? "is" : "are") down or cut off"

@@ -10,6 +10,8 @@ struct FailedParts {
     let downHosts: [HostTable.Host]
     /// The gateways of each of them.
     private let gateways: [String: [String]]
+    /// Those hosts, and others whose OSDs are all down without a known cause. The monitors may still hear these.
+    let unreachableHosts: [String]
 
     init(_ view: ClusterView) {
         let hosts = HostTable(view).hosts, all = view.records.gateways
@@ -25,6 +27,17 @@ struct FailedParts {
         let down = silent.filter { Self.isDown($0.host, gateways: $0.gateways, view) }
         downHosts = down.map(\.host)
         gateways = Dictionary(down.map { ($0.host.name, $0.gateways) }) { first, _ in first }
+        unreachableHosts = hosts.filter { host in
+            down.contains { $0.host.name == host.name } || Self.mayBeCutOff(host, view)
+        }.map(\.name)
+    }
+
+    private static func mayBeCutOff(_ host: HostTable.Host, _ view: ClusterView) -> Bool {
+        !host.osds.contains(where: view.map.isUp)
+            && host.osds.contains { osd in
+                guard let record = view.map.osds[osd], record.downAt != .none else { return false }
+                return !record.isKnownDead && record.slowStage != .setAside && view.records.diskFault(of: osd) == nil
+            }
     }
 
     private static func isSilent(_ host: HostTable.Host, _ view: ClusterView) -> Bool {
