@@ -13,10 +13,9 @@ from pathlib import Path
 from .commands import Command
 from .downloads import prepare
 from .guest import KERNEL_PARAMETERS
-from .health import wait_for_health_ok
 from .loop_devices import unmount_at_exit
 from .osd_disks import new_disk
-from .processes import wait_until
+from .processes import CommandError, wait_until
 from .workspace import NACRE, TOP
 
 PATH = "PATH=/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -143,7 +142,14 @@ class System:
         return osd
 
     def wait_until_healthy(self):
-        wait_for_health_ok(self.nacre, MACHINE_TIMEOUT)
+        def is_healthy():
+            health, *details = self.nacre.lines("health", "detail")
+            if health != "HEALTH_OK":
+                raise CommandError(health, *details)
+            states = [state["state_name"] for state in self.nacre.json("status")["pgmap"]["pgs_by_state"]]
+            return states == ["active+clean"]
+
+        wait_until("the cluster is healthy", is_healthy, MACHINE_TIMEOUT)
 
 
 class Container(System):

@@ -22,7 +22,7 @@ def wait_for_check(nacre, name, *words):
     wait_until(f"health has {' '.join((name, *words))}", is_raised, longest_pause=REPORT_INTERVAL)
 
 
-def wait_for_health_ok(nacre, timeout=RECOVERY_TIMEOUT):
+def wait_for_health_ok(nacre):
     """Also waits until all PGs are clean."""
 
     def is_ok():
@@ -30,4 +30,4 @@ def wait_for_health_ok(nacre, timeout=RECOVERY_TIMEOUT):
             raise CommandError(health)
         return [state["state_name"] for state in nacre.json("status")["pgmap"]["pgs_by_state"]] == ["active+clean"]
 
-    wait_until("health is OK", is_ok, timeout, REPORT_INTERVAL)
+    wait_until("health is OK", is_ok, RECOVERY_TIMEOUT, REPORT_INTERVAL)
