@@ -43,11 +43,18 @@ import Testing
         #expect(mayRead(1) == (stream == nil) && mayRead(2))
     }
 
-    @Test(arguments: [0, 1]) func streamMayRepeatItsWritesUntilOneIsAcknowledged(acknowledged: Int) {
+    @Test(arguments: [0, 1]) func streamMayRepeatItsWritesUntilTheLastIsAcknowledged(acknowledged: Int) {
         let writes = [begin(1, stream: 7), begin(2, stream: 7)]
         #expect(mayRead(2) && mayRead(1) && mayRead(2) && !mayRead(0))
         writes[acknowledged].acknowledge(at: moments.next())
         #expect(mayRead(1) == (acknowledged == 0) && mayRead(2))
+    }
+
+    @Test func streamDoesNotRepeatAnAcknowledgedWrite() {
+        let first = begin(1, stream: 7)
+        _ = begin(2, stream: 7)
+        first.acknowledge(at: moments.next())
+        #expect(mayRead(1) && mayRead(2) && !mayRead(1))
     }
 
     @Test func longReadMayReturnWhatWasCurrentAtItsStart() {

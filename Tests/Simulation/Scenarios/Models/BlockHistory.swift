@@ -27,12 +27,6 @@ package final class Change {
 
     /// It may or may not have taken effect.
     package func abandon(at moment: Int) { closed = min(closed, max(moment, began)) }
-
-    /// Whether this change, once it has taken effect, rules out another of its stream. While both are in flight, a gateway
-    /// may repeat the earlier one, and then this one.
-    fileprivate func supersedes(_ other: Change, at moment: Int) -> Bool {
-        stream != nil && stream == other.stream && other.began < began && min(closed, other.closed) < moment
-    }
 }
 
 /// What each block of a disk may contain. A block's content is a stamp, which is 0 for zeros.
@@ -45,8 +39,17 @@ package final class BlockHistory {
         var stamps: [UInt64]
         /// When a read that has returned it ended.
         var seen = Int.max
+        /// When that read began.
+        var seenFrom = 0
 
         var certainSince: Int { min(seen, change.acknowledged) }
+
+        /// Whether it has ruled out an earlier change of its stream by that moment. While both are in flight, a gateway may
+        /// repeat the earlier one, and then this one.
+        func supersedes(_ other: Change, at moment: Int) -> Bool {
+            guard change.stream != nil, change.stream == other.stream, other.began < change.began else { return false }
+            return change.acknowledged < moment || seen < moment && other.closed < seenFrom
+        }
     }
 
     private var blocks: [Int: [Entry]] = [:]
@@ -94,7 +97,7 @@ package final class BlockHistory {
         guard let newest = entries.last(where: { $0.certainSince < moment })?.change else { return entries }
         return entries.filter { entry in
             !entry.change.isRefused && entry.change.closed >= newest.began
-                && !entries.contains { $0.certainSince < moment && $0.change.supersedes(entry.change, at: moment) }
+                && !entries.contains { $0.supersedes(entry.change, at: moment) }
         }
     }
 
@@ -113,7 +116,7 @@ package final class BlockHistory {
         if matches.count == 1, match.seen == .max, match.stamps.count > 1 || match.certainSince == .max,
             let index = entries.firstIndex(where: { $0.change === match.change })
         {
-            (entries[index].stamps, entries[index].seen) = ([stamp], ended)
+            (entries[index].stamps, entries[index].seen, entries[index].seenFrom) = ([stamp], ended, began)
             blocks[block] = entries
         }
         return nil
