@@ -193,7 +193,8 @@ give_nacre() {
   local overlay=$work/guest.$1
   mkdir -p "$overlay"/{etc/udev/rules.d,usr/lib/udev,usr/bin,run}
   copy_libraries "$NACRE" "$overlay"
-  cp "$NACRE" "$overlay/usr/bin/nacre"
+  # With its debug information, it would fill the initramfs.
+  strip --strip-debug -o "$overlay/usr/bin/nacre" "$NACRE"
   cp "$top/udev/60-nacre.rules" "$overlay/etc/udev/rules.d/"
   cp "$top/udev/nacre-device-name" "$overlay/usr/lib/udev/"
 }
