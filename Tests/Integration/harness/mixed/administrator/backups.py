@@ -91,9 +91,12 @@ def outcome(fitting, is_possible=True):
 @deck.add("backup create", weight=5)
 def create(a):
     (target, place), (spec, view), name = some_target(a), images.some_view(a), a.pick(*NAMES)
-    namesakes = [each for each in a.backups if (each.place, each.name) == (place, name)]
-    namesakes = [each for each in namesakes if view and each.image is view.image]
-    succeeds = bool(place and view) and all(each.is_detached for each in namesakes) and (None if namesakes else True)
+    image = view.image if view else None
+    namesakes = [each for each in a.backups if (each.place, each.name) == (place, name) and each.image is image]
+    if not (place and view) or any(not each.is_detached for each in namesakes):
+        succeeds = False
+    else:
+        succeeds = None if namesakes else True
     options = ("--to", target, "--as", name, *["--full"] * a.chance(0.2))
     if a.run(QUIET, spec, *options, succeeds=succeeds, is_repeatable=True):
         (new,) = a.backups.listed(place) - a.backups.expected(place)
